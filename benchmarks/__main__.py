@@ -16,6 +16,7 @@ from benchmarks import (
     bastion,
     database,
     drain,
+    floors,
     large,
     masters,
     network,
@@ -48,6 +49,7 @@ PARTS = (
     "network",
     "bastion",
     "database",
+    "floors",
 )
 _LAB = "bench"
 
@@ -64,6 +66,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--plain", type=int, nargs="+", metavar="N", help="workers: run the slow plain playbook only for these (all)")
     add("--nodes", type=int, default=5000, help="large: Nodes of the large cluster (5000)")
     add("--megabytes", type=int, nargs="+", default=[250, 2000], metavar="N", help="database: 1 or 2 sizes (250 2000)")
+    add("--floor-megabytes", type=int, default=1000, metavar="N", help="floors: the size of the database (1000)")
     add("--lab", help="workers, drain, large, bastion: use this lab with one master; its first workers are reinstalled")
     add("--keep", action="store_true", help=f"leave the labs {_LAB}, {masters.LAB} and {database.LAB} up")
     given = options.parse_args(argv)
@@ -162,6 +165,7 @@ def run_parts(given: argparse.Namespace) -> bool:
         "network": lambda recorder: network.measure(recorder, rounds),
         "bastion": measure_bastion,
         "database": lambda recorder: database.measure(recorder, rounds, given.megabytes, keep=given.keep),
+        "floors": lambda recorder: floors.measure(recorder, rounds, given.floor_megabytes),
     }
     # Without bytecode each command would compile its libraries again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

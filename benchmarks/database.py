@@ -15,6 +15,7 @@ from scaler.errors import LabError
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until
+from scaler.model.inventory import EtcdClient
 from tests.lab.masters import ETCDCTL
 
 if TYPE_CHECKING:
@@ -77,7 +78,9 @@ def _measure_commands(recorder: Recorder, megabytes: int) -> None:
         return data
 
     script = Path(filler_script.__file__).read_text(encoding="utf-8")
-    first.exec(["python3", "-", str(megabytes)], stdin=script, timeout=_SLOW_SECONDS)
+    client = EtcdClient()
+    arguments = [str(megabytes), client.ca, client.certificate, client.key]
+    first.exec(["python3", "-", *arguments], stdin=script, timeout=_SLOW_SECONDS)
     size_bytes = _status(first)["dbSize"]
     keys = _count_keys(first)
     snapshot = run("snapshot")["snapshot"]

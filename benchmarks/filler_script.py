@@ -1,4 +1,4 @@
-"""Runs on a member of etcd: write as many megabytes of random values as the argument says, in transactions."""
+"""Runs on a member of etcd: write random values in transactions. Arguments: MEGABYTES CA CERTIFICATE KEY."""
 
 import base64
 import http.client
@@ -15,7 +15,6 @@ _KEYS_PER_TRANSACTION = 8
 _WRITERS = 4
 # scaler defragments a database only if about half of it is unused.
 _KEPT_SHARE = 0.45
-_PKI = "/etc/etcd/pki"
 
 
 def _put(key: str) -> object:
@@ -24,8 +23,9 @@ def _put(key: str) -> object:
 
 
 def _write(transactions: range) -> None:
-    tls = ssl.create_default_context(cafile=f"{_PKI}/ca.crt")
-    tls.load_cert_chain(f"{_PKI}/server.crt", f"{_PKI}/server.key")
+    ca, certificate, key = sys.argv[2:]
+    tls = ssl.create_default_context(cafile=ca)
+    tls.load_cert_chain(certificate, key)
     connection = http.client.HTTPSConnection("127.0.0.1", 2379, context=tls, timeout=60)
     for number in transactions:
         prefix = KEPT if number < _KEPT_SHARE * transactions.stop else DELETED

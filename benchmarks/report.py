@@ -168,6 +168,8 @@ def _shrink(results: Results) -> Report:
     for title, name, show in (("processor time", "", _seconds), ("bytes", "bytes", _megabytes)):
         small, large = (results.figure("scale", size, name) for size in (few, many))
         rows.append(_compare(f"`scale --plan`: {title}", show, small, large))
+    ratios = [_ratio(results.figure("scale", size), results.figure("scale", size, FLOOR)) for size in (few, many)]
+    rows.append(["processor time ÷ parsing the objects' JSON", *ratios, ""])
     return Report(rows)
 
 
@@ -306,6 +308,22 @@ def _database(results: Results) -> Report:
     return Report(times, more_tables=[memory])
 
 
+def _floors(results: Results) -> Report:
+    cases = [
+        ("`kubectl`", _milliseconds, "kubectl"),
+        ("`job next`", _milliseconds, "job next"),
+        ("`snapshot`", _seconds, "snapshot"),
+        ("`restore`, until the data is staged", _seconds, "restore"),
+    ]
+    times = [["", FLOOR, SCALER, "ratio"]]
+    processor = [["processor time, also of etcd and sshd", FLOOR, SCALER, "ratio"]]
+    for title, show, case in cases:
+        for table, name in ((times, ""), (processor, "processor")):
+            table.append(_compare(title, show, results.figure(case, FLOOR, name), results.figure(case, SCALER, name)))
+    times.append(["database", "", _megabytes(results.figure("snapshot", SCALER, "database")), ""])
+    return Report(times, more_tables=[processor])
+
+
 def _start(results: Results) -> Report:
     row = _compare("start", _milliseconds, results.figure("python", ""), results.figure("help", ""))
     return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], row])
@@ -322,6 +340,7 @@ _REPORTS = {
     "network": _network,
     "bastion": _bastion,
     "database": _database,
+    "floors": _floors,
     "start": _start,
 }
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from benchmarks.samples import Sample
+from benchmarks.samples import FLOOR, Sample
 from scaler.cli.main import ALLOCATIONS_PER_COLLECTION
 from tests.contract.drain import objects
 from tests.fakes.controllers import Controllers
@@ -61,7 +61,18 @@ def measure_plan(workers: int) -> Sample:
         gc.unfreeze()
     if result.exit_code != 0 or len(json.loads(result.stdout)["data"]["chosen"]) != workers // 10:
         raise RuntimeError(f"scale did not choose {workers // 10} workers:\n{result.output}")
-    return Sample(seconds=seconds, load=load, figures={"bytes": meter.bytes.total()})
+    return Sample(seconds=seconds, load=load, figures={"bytes": meter.bytes.total(), FLOOR: _parsing_seconds(cluster)})
+
+
+def _parsing_seconds(cluster: LargeCluster) -> float:
+    """Return the processor time for parsing the JSON of all objects, without which no plan can be made."""
+    text = json.dumps(list(cluster.kube.objects.values()))
+    gc.disable()
+    began = time.process_time()
+    json.loads(text)
+    seconds = time.process_time() - began
+    gc.enable()
+    return seconds
 
 
 def _fill(cluster: LargeCluster, workers: int) -> None:
