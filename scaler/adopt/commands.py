@@ -12,7 +12,7 @@ from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
-from scaler.session.refused_commands import CONTROL_PLANE
+from scaler.session.refused_commands import CONTROL_PLANE, LACKS_ADDRESS, PLAIN_ETCD, as_lines
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -35,12 +35,12 @@ class Command(Value):
     @property
     def why(self) -> str:
         """The obstacles as text, or else the note."""
-        return "; ".join(map(_one_line, self.obstacles)) or self.note
+        return self.refusal.replace("\n", "; ") or self.note
 
     @property
     def refusal(self) -> str:
         """The text for ``refused_commands``, with a line for each obstacle."""
-        return "\n".join(map(_one_line, self.obstacles))
+        return as_lines(self.obstacles)
 
     @property
     def is_stored(self) -> bool:
@@ -52,10 +52,6 @@ class Command(Value):
         return self.model_copy(
             update={"supported": self.supported and not refuses, "obstacles": (*self.obstacles, obstacle)}
         )
-
-
-def _one_line(obstacle: Finding) -> str:
-    return "; ".join(str(obstacle).splitlines())
 
 
 def judge(
@@ -73,7 +69,7 @@ def judge(
     )
     unreadable = list(no_tls)
     if plain := next(filter(has_plain_etcd, snapshot.etcd), None):
-        no_tls = [_plain_etcd_obstacle(plain)]
+        no_tls = [_plain_etcd_obstacle(snapshot, plain)]
     if model:
         join = [*_name_obstacles(snapshot), *_api_obstacles(snapshot, model)]
     else:
@@ -105,14 +101,17 @@ def _command(name: str, obstacles: list[Finding], note: str = "") -> Command:
     return Command(name=name, supported=not obstacles, note=note, obstacles=tuple(obstacles))
 
 
-def _plain_etcd_obstacle(member: HostReading) -> Finding:
-    return Finding.action(
-        "etcd-without-tls",
-        f"etcd on {member.name} runs without TLS",
-        fix="give each member --cert-file, --key-file, --trusted-ca-file and the same for peers; let it listen at and "
-        f"advertise URLs like https://{member.address}:2379 and :2380 (etcdctl member update); set --etcd-servers, "
-        "--etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; then adopt the cluster again",
-    )
+def _plain_etcd_obstacle(snapshot: ClusterReading, member: HostReading) -> Finding:
+    fix = "it gets TLS when masters are added: scaler add-master HOST HOST"
+    if [host.name for host in (*snapshot.etcd, *snapshot.masters)] != [member.name, member.name]:
+        fix = (
+            "give each member --cert-file, --key-file, --trusted-ca-file and the same for peers, from a CA of its own; "
+            f"let it listen at and advertise URLs like https://{member.address}:2379 and :2380 "
+            "(etcdctl member update); "
+            "set --etcd-servers, --etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; "
+            "then set etcd_client as this prints it: scaler adopt --refresh"
+        )
+    return Finding.action(PLAIN_ETCD, f"etcd on {member.name} runs without TLS", fix=fix)
 
 
 def _restore_obstacles(snapshot: ClusterReading) -> list[Finding]:
@@ -204,7 +203,7 @@ def _name_obstacles(snapshot: ClusterReading) -> Iterator[Finding]:
 
 def _address_obstacle(master: HostReading) -> Finding:
     return Finding.action(
-        "certificate-lacks-address",
+        LACKS_ADDRESS,
         f"the certificate of the API server on {master.name} lacks its address",
-        fix=f"issue that certificate again with {master.address}, and restart kube-apiserver",
+        fix=f"issue it again with {master.address}, as this does when it adds masters: scaler add-master HOST HOST",
     )

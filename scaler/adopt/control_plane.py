@@ -22,6 +22,7 @@ from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.network.load_balancers import in_place
 from scaler.pki.alike import key_of
+from scaler.session.refused_commands import ENDPOINT_ON_MASTER, UNKNOWN_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -108,12 +109,12 @@ def _endpoint_obstacle(endpoint: str, masters: Mapping[str, str], model: WorkerM
     addresses = addresses_by_name.get(endpoint.rpartition(":")[0].lower(), ())
     if holders := [name for name, address in masters.items() if address in addresses]:
         return Finding.action(
-            "endpoint-names-master",
+            ENDPOINT_ON_MASTER,
             f"the workers reach the API at {endpoint}, which is a name of {host_list(holders)} in /etc/hosts",
-            fix="give the API an endpoint of its own: scaler set-endpoint --vip ADDRESS",
+            fix="give the API an endpoint of its own: scaler add-master HOST HOST --vip ADDRESS",
         )
     return Finding.action(
-        "balancers-unknown",
+        UNKNOWN_BALANCERS,
         f"the load balancers at {endpoint} are unknown",
         fix=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
     )

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.session.session import Session
 
 
-def current_refusal(session: Session, command: str, *, dead: bool) -> str | None:
+def current_obstacles(session: Session, command: str, *, dead: bool) -> tuple[Finding, ...] | None:
     """Read the cluster, and return the obstacles of ``command``, if any; None if ``adopt`` does not judge it.
 
     With ``dead``, the command removes lost hosts, which the session's cluster lacks.
@@ -31,7 +31,7 @@ def current_refusal(session: Session, command: str, *, dead: bool) -> str | None
     # A lost host serves no client, whatever the load balancers list.
     front = None if dead else _balancer_obstacle(session, snapshot, model)
     judged = commands.judge(snapshot, etcd=settings.etcd_client is not None, model=model, front=front)
-    return next(each.refusal for each in judged if each.name == command)
+    return next(each.obstacles for each in judged if each.name == command)
 
 
 def _read_cluster(session: Session, model: WorkerModel | None) -> ClusterReading:

@@ -19,6 +19,7 @@ from scaler.inventory import api_endpoint, fenced
 from scaler.inventory.sources import files_of
 from scaler.model.findings import Finding, as_error, refuse
 from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.plan import CombinedPlan
 from scaler.model.plans.step import Tag
 from scaler.model.redaction.forms import is_password_name, passwords_in_file, passwords_of_logins
 from scaler.model.redaction.variables import leaves
@@ -49,7 +50,10 @@ class InventoryEdits(NamedTuple):
 def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
     """Return the edits that the change of ``plan`` declares; most changes have none."""
     if plan.kind.inventory_edits is None:
-        return InventoryEdits()
+        files: list[Path] = []
+        for part in plan.rounds if isinstance(plan, CombinedPlan) else ():
+            files += _declared_edits(cluster, part).files
+        return InventoryEdits(files)
     list_edits = plan.kind.inventory_edits()
     edits: InventoryEdits = list_edits(cluster, plan)
     return edits

@@ -9,6 +9,7 @@ lazy from collections.abc import Sequence
 import typer
 
 from scaler.cli import names
+from scaler.cli.endpoint_flags import EndpointFlags
 from scaler.cli.flag_groups import Without
 from scaler.cli.options import (
     AllowEven,
@@ -25,8 +26,10 @@ from scaler.cli.options import (
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
+from scaler.errors import InputError
 lazy from scaler.change import locking
 lazy from scaler.change.change import Proposal
+lazy from scaler.cli import growth
 lazy from scaler.cli.output import outcome
 lazy from scaler.cli.output.console import out, paragraph
 lazy from scaler.cloud.servers.planning import add_masters
@@ -36,8 +39,11 @@ lazy from scaler.control_plane.replace import planning as replace
 lazy from scaler.engine.run import Outcome
 lazy from scaler.init import planning as first_master
 lazy from scaler.init.planning import later_hosts
+lazy from scaler.maintenance.growth.rounds import Growth, Request
 lazy from scaler.maintenance.restore import snapshot as snapshots
-lazy from scaler.model.inventory import Cluster
+lazy from scaler.model.drain import Drain
+lazy from scaler.model.inventory import Cluster, Host
+lazy from scaler.model.plans.endpoint_change import EndpointOptions
 lazy from scaler.nodes.join.new_hosts import choose, format_names
 lazy from scaler.session import inventories
 lazy from scaler.session import session as sessions
@@ -47,6 +53,8 @@ _ADD_MASTER = """Examples:
 scaler add-master m2 m3 --cluster prod --plan
 
 scaler add-master m2 m3 --cluster prod
+
+scaler add-master m2 m3 --vip 10.0.0.10 --cluster prod
 
 scaler add-master 10.0.0.12 --name m2 --cluster prod --allow-even --yes"""
 _REMOVE_MASTER = """Examples:
@@ -85,6 +93,7 @@ def add_master(
     *,
     hosts: Hosts,
     host_flags: NewHostFlags,
+    endpoint_flags: EndpointFlags,
     allow_even: AllowEven = False,
     server_flags: ServerFlags,
     drain_flags: BasicDrainFlags,
@@ -92,11 +101,12 @@ def add_master(
 ) -> None:
     """Add masters to a cluster.
 
-    No write fails meanwhile. What the later steps need is tried before the host becomes a voting member of etcd;
-    until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
-    to three, give both hosts. A worker is drained first. For a host that is a master already, repair its Node, the
-    load balancers' backends and the API servers' --etcd-servers. On TKE, HOST is the ID of an existing server: its
-    system disk is erased.
+    To go from one master to three, give both hosts. With --vip, --loadbalancers or --address, the nodes are then moved
+    to that endpoint. No write fails meanwhile, unless the only etcd member needs TLS first: the API is then away for
+    some seconds. Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
+
+    A worker is drained first. For a host that is a master already, repair its Node, the load balancers' backends and
+    the API servers' --etcd-servers. On TKE, HOST is the ID of an existing server: its system disk is erased.
 
     Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
@@ -105,7 +115,11 @@ def add_master(
         cloud_cluster = inventories.read_managed(flags.cluster)
         if cloud_cluster is None:
             server_flags.must_be_unset()
-            _add_master_hosts(command, hosts, host_flags, drain_flags, allow_even=allow_even)
+            endpoint = endpoint_flags.to_options() if endpoint_flags.is_set else None
+            drain = drain_flags.to_drain()
+            _add_master_hosts(command, host_flags.parse_hosts(hosts), drain, endpoint, allow_even=allow_even)
+        elif endpoint_flags.is_set:
+            raise InputError(f"the API endpoint of {cloud_cluster.name} is the cloud's", hint="leave its options out")
         else:
             options = server_flags.to_options(hosts)
             lock_reason = f"add-master {' '.join(hosts)}"
@@ -116,18 +130,25 @@ def add_master(
 
 
 def _add_master_hosts(
-    command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
+    command: ChangeCommand,
+    given: Sequence[str | Host],
+    drain: Drain,
+    endpoint: EndpointOptions | None,
+    *,
+    allow_even: bool,
 ) -> None:
-    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or have addresses."""
-    drain = drain_flags.to_drain()
-    given = host_flags.parse_hosts(hosts)
+    """Add masters to a self-managed cluster; the ``given`` hosts are names in the inventory, or have addresses."""
     for attempt in command.attempts():
         cluster = command.read_cluster()
         chosen = choose(cluster, given, to_be="master")
         command.offer_host_keys(cluster, chosen)
         with attempt, command.locked(f"add-master {format_names(given)}", cluster) as session:
-            plan = add.plan_masters(session, chosen, allow_even=allow_even, progress=command.report.say, drain=drain)
-            command.carry_out(session, plan)
+            planned = Growth(Request(chosen, allow_even, drain, endpoint), command.report.say)
+            planned.plan_all(session)
+            if endpoint or len(planned.rounds) > 1:
+                growth.carry_out(command, session, planned)
+            else:
+                command.carry_out(session, planned.rounds[0].plan)
 
 
 def remove_master(

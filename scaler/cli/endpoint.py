@@ -8,12 +8,12 @@ from typing import Annotated
 
 import typer
 
-from scaler.cli import names
+from scaler.cli.endpoint_flags import EndpointFlags
 from scaler.cli.options import InventoryChangeFlags
 from scaler.cli.run_change import changing
 lazy from scaler.cli.output import outcome
 lazy from scaler.engine.run import Outcome
-lazy from scaler.maintenance.endpoint import planning, target
+lazy from scaler.maintenance.endpoint import planning
 lazy from scaler.model.inventory import Cluster
 lazy from scaler.model.plans.plan import Plan
 
@@ -28,26 +28,8 @@ scaler set-endpoint --address api.example.com:6443 --cluster prod"""
 
 def set_endpoint(
     *,
-    vip: Annotated[
-        str,
-        typer.Option(metavar="ADDRESS", help="A free address for Keepalived, on the masters or on --loadbalancers."),
-    ] = "",
-    loadbalancers: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="HOSTS",
-            help="The hosts for load balancers, separated by commas; several need --vip.",
-            autocompletion=names.hosts,
-        ),
-    ] = None,
-    address: Annotated[
-        str, typer.Option(metavar="HOST:PORT", help="A load balancer of your site that forwards TCP to the masters.")
-    ] = "",
+    endpoint_flags: EndpointFlags,
     prepare: Annotated[bool, typer.Option("--prepare", help="Install missing packages on the load balancers.")] = False,
-    allow_runtime_restart: Annotated[
-        bool,
-        typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
-    ] = False,
     flags: InventoryChangeFlags,
 ) -> None:
     """Move the cluster to a VIP or a load balancer.
@@ -58,12 +40,10 @@ def set_endpoint(
     Exit code 0: all hosts use the new endpoint. 2: a host or an object was left out; the same command moves it later.
     """
     with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
-        options = target.parse(vip, loadbalancers or (), address)
+        options = endpoint_flags.to_options()
         for attempt in command.attempts():
             with attempt, command.locked("set-endpoint") as session:
-                plan = planning.prepare(
-                    session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
-                )
+                plan = planning.prepare(session, options, progress=command.report.say)
                 run = command.perform(session, plan)
                 show = partial(_show, session.cluster, plan, run, verbose=flags.verbose)
                 command.report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))

@@ -99,7 +99,7 @@ class ChangeCommand:
         """Lock a self-managed cluster, and provide its session; without ``cluster``, read the inventory first."""
         with locking.self_managed(self.change, cluster or self.read_cluster(), doing) as session:
             if session.cluster.settings.refused_commands:
-                session.recheck_refusals_with(recheck.current_refusal)
+                session.recheck_refusals_with(recheck.current_obstacles)
             self._warn_of_other_runs(session, is_about_runs=is_about_runs)
             yield session
 

@@ -28,6 +28,7 @@ from scaler.model.findings import Finding
 lazy from scaler.access import any_session
 lazy from scaler.change.change import Proposal
 lazy from scaler.change.locking import read_runs
+lazy from scaler.cli import growth
 lazy from scaler.cli.output import hints, outcome, plan_view, pool_outcome, run_report, runs_view
 lazy from scaler.cli.output.report import Report
 lazy from scaler.cloud import resume as cloud_runs
@@ -162,6 +163,10 @@ def _resume_run(command: ChangeCommand, session: Session | CloudSession, name: s
     plan: Plan | PoolPlan
     if isinstance(session, Session):
         if old_plan.kind.recovers_api and not command.recover_api(session, old_plan.change):
+            return
+        if isinstance(old_plan, Plan) and (old_plan.final_endpoint or old_plan.kind.precedes_join):
+            plan_rest = partial(host_runs.plan_resume, run=old_run, all_runs=all_runs, progress=report.say)
+            growth.resume(command, session, old_plan, plan_rest)
             return
         plan = host_runs.plan_resume(session, old_run, all_runs, progress=report.say)
     else:

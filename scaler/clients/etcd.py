@@ -115,6 +115,9 @@ class Etcd(Protocol):
     def remove(self, member: Member) -> None:
         """Remove a member."""
 
+    def set_peer_url(self, member: Member, peer_url: str) -> None:
+        """Change the URL at which the other members reach a member."""
+
     def listed_by(self, member: Member) -> tuple[Member, ...]:
         """Return the member list from one member."""
 
@@ -144,6 +147,9 @@ class Etcd(Protocol):
 
     def including(self, hosts: Iterable[Host]) -> Etcd:
         """Return a client for the same etcd that also uses the new members on ``hosts``."""
+
+    def through(self, client: EtcdClient) -> Etcd:
+        """Return a client for the same etcd that connects as ``client`` says."""
 
     def snapshot(self, target: Path, progress: Callable[[str], None] = ...) -> SnapshotStatus:
         """Save a verified snapshot of a voting member to ``target`` on this machine."""
@@ -243,6 +249,10 @@ class Etcdctl:
         """Remove a member."""
         self._change(["member", "remove", member.hex])
 
+    def set_peer_url(self, member: Member, peer_url: str) -> None:
+        """Change the URL at which the other members reach a member."""
+        self._call(["member", "update", member.hex, f"--peer-urls={peer_url}"])
+
     def listed_by(self, member: Member) -> tuple[Member, ...]:
         """Return the member list from one member."""
         return self._parse(MemberList, self._call(["member", "list"], member.client_urls[:1])).members
@@ -295,6 +305,12 @@ class Etcdctl:
         """Return a client for the same etcd that also uses the new members on ``hosts``."""
         other = copy.copy(self)
         other._hosts = (*self._hosts, *hosts)  # noqa: SLF001 - as above
+        return other
+
+    def through(self, client: EtcdClient) -> Etcdctl:
+        """Return a client for the same etcd that connects as ``client`` says."""
+        other = copy.copy(self)
+        other._client = client  # noqa: SLF001 - as above
         return other
 
     def snapshot(self, target: Path, progress: Callable[[str], None] = lambda _: None) -> SnapshotStatus:

@@ -68,7 +68,7 @@ CHANGES = (
         "membership",
         replan=lambda: add.replan_masters,
         rollback_by="undo",
-        fields={"allow_even", "entries", "drain", "seen", "marks", "rejoins"},
+        fields={"allow_even", "entries", "drain", "seen", "marks", "rejoins", "final_endpoint"},
         group="masters",
         join_steps=_master_joins,
         steps=lambda: [*_repair_steps(), *_node_steps()],

@@ -209,8 +209,13 @@ class Engine:
 
     def _send_end(self, outcome: Outcome) -> None:
         """Send the last event, with the status and the findings."""
-        message = "some hosts failed" if outcome.failed else "done"
-        data: dict[str, Any] = {"status": "failed" if outcome.failed else "done"}
+        if outcome.failed:
+            status, message = "failed", "some hosts failed"
+        elif self._context.plan.kind.precedes_join and self._run == self._context.run:
+            status, message = "stopped", "the cluster is prepared; the hosts join in the next run"
+        else:
+            status, message = "done", "done"
+        data: dict[str, Any] = {"status": status}
         if outcome.findings:
             data["notes"] = [f"{each.kind.label}: {each}" for each in outcome.findings]
         self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
@@ -218,7 +223,7 @@ class Engine:
     def _succeeded_hosts(self) -> tuple[str, ...]:
         """Return the hosts on which all steps succeeded; none if a failure has ended the run for all hosts."""
         plan = self._context.plan
-        if self._failed_hosts and plan.on_failure in {"stop", "undo-all"}:
+        if plan.kind.precedes_join or (self._failed_hosts and plan.on_failure in {"stop", "undo-all"}):
             return ()
         unfinished = {*self._waiting_hosts(), *self._failed_hosts}
         return tuple(host.name for host in plan.hosts if host.name not in unfinished)

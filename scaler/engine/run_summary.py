@@ -219,7 +219,7 @@ class Run:
     @cached_property
     def finished(self) -> set[str]:
         """Return the hosts on which all planned steps succeeded."""
-        if self.plan is None:
+        if self.plan is None or self.kind.precedes_join:
             return set()
         journal_is_damaged = bool(self.problem)
         if journal_is_damaged and self.end:

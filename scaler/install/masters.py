@@ -69,6 +69,8 @@ class Addition(NamedTuple):
     names: Names
     files: Mapping[str, frozenset[str]]
     quota: int
+    # etcd gets TLS before the hosts join, and they are planned again then.
+    precedes_etcd_move: bool = False
 
 
 class Installation(NamedTuple):

@@ -127,6 +127,12 @@ def _with_server(path: Path, old: str, new: str) -> dict[Path, str]:
     return {path: content[:start] + content[start:end].replace(old, new, 1) + content[end:]}
 
 
+def without_server_name(path: Path) -> dict[Path, str]:
+    """Return the new text of the kubeconfig ``path``, if it has one cluster and a line with its tls-server-name."""
+    content, count = re.subn(r"(?m)^ +tls-server-name: [\w.-]+\r?\n", "", text.read(path))
+    return {path: content} if count == 1 and len(kubeconfig.document(path)["clusters"]) == 1 else {}
+
+
 def _named(root: yaml.Node, kind: str, name: str) -> Any:  # noqa: ANN401 - any kind of node
     entries = {_field(each, "name").value: each for each in reversed(_field(root, f"{kind}s").value)}
     return _field(entries[name], kind)

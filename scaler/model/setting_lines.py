@@ -33,6 +33,43 @@ def with_changes(texts: dict[str, str], flag: str, value: str, variable: str = "
     return {path: new for path, text in texts.items() if (new := with_value(text, flag, value, variables))}
 
 
+def with_new_flag(texts: dict[str, str], flag: str, value: str, *, before: str) -> dict[str, str]:
+    """Return those of a component's files that have the flag ``before``, with ``flag`` in front of it."""
+    # A quote belongs to the flag if it follows a blank, and else to a variable with several flags.
+    neighbour = re.compile(
+        rf"(?m)^(?![ \t]*[#;])(.*?)((?<![^ \t\n])[\"']?--?{before}{_IS}|(?<=[\"'=])--?{before}{_IS})"
+    )
+
+    def insert(found: re.Match[str]) -> str:
+        start = found[1]
+        line_break = re.search(r"\\\r?\n\Z", found.string[: found.start()])
+        separator = f" {line_break[0]}{start}" if line_break and not start.strip() else " "
+        return f"{start}--{flag}={value}{separator}{found[2]}"
+
+    return {path: neighbour.sub(insert, text) for path, text in texts.items() if neighbour.search(text)}
+
+
+def with_field(text: str, section: str, name: str, value: str) -> str:
+    """Return etcd's configuration file with ``value`` for the field ``name``, in ``section`` or at the top level."""
+    newline = "\r\n" if "\r\n" in text else "\n"
+    line = f"{name}: {value}" if value == "true" else f"{name}: '{value}'"
+    text = text if text.endswith("\n") else text + newline
+    if not section:
+        edited, count = re.subn(rf"(?m)^{name}:[^\r\n]*", lambda _: line, text)
+        return edited if count else text + line + newline
+    # A section ends at the next line that is not indented, and is no comment.
+    found = re.search(rf"(?m)^{section}:([^\n]*)\n((?:[ \t#\r][^\n]*\n|\n)*)", text)
+    if not found:
+        return f"{text}{section}:{newline}  {line}{newline}"
+    body, count = re.subn(rf"(?m)^( +){name}:[^\r\n]*", lambda field: field[1] + line, found[2])
+    if not count:
+        indent = re.search(r"(?m)^( +)\w", body)
+        body = f"{indent[1] if indent else '  '}{line}{newline}{body}"
+    # An empty section may be written as {}.
+    heading = re.sub(r"^ *(\{\}|null|~)", "", found[1])
+    return f"{text[: found.start()]}{section}:{heading}\n{body}{text[found.end() :]}"
+
+
 def with_address(text: str, old: str, new: str) -> str:
     """Return the file of a component at the address ``old`` for a host at ``new``."""
     return _OWN_ADDRESS.sub(lambda found: with_word(found[0], old, new), text)

@@ -65,14 +65,20 @@ def new_ca(name: str, now: datetime) -> Pair:
     return Pair(builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), pem(key))
 
 
-def issue(ca: Pair, subject: CertificateSubject, usages: Iterable[x509.ObjectIdentifier], now: datetime) -> Pair:
+def issue(
+    ca: Pair,
+    subject: CertificateSubject,
+    usages: Iterable[x509.ObjectIdentifier],
+    now: datetime,
+    life: timedelta = LEAF_LIFE,
+) -> Pair:
     """Create a key and a certificate for ``subject``, signed by ``ca``; it expires with the CA at the latest."""
     issuer = signing_certificate(ca)
     signer = bundles.private_key(ca.key)
     if not isinstance(signer, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
         raise InputError("the CA's key is neither ECDSA nor RSA")
     key = new_key()
-    life = min(LEAF_LIFE, issuer.not_valid_after_utc - now)
+    life = min(life, issuer.not_valid_after_utc - now)
     builder = _builder(_name(subject), issuer.subject, key.public_key(), now, life)
     builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
     builder = builder.add_extension(_usage(ca=False), critical=True)

@@ -101,7 +101,8 @@ def prepare(
     allowed = {host.name: host for host in context.plan.hosts}
     hosts = [allowed.get(host.name, host) for host in hosts]
     joining = [host for host in hosts if not intended.removes(host) and host.name not in keeps]
-    if joining and intended.kind.effect != "maintenance" and intended.adds_to != "loadbalancers":
+    has_joins = intended.kind.effect != "maintenance" and not intended.kind.precedes_join
+    if joining and has_joins and intended.adds_to != "loadbalancers":
         progress("reading " + host_list(host.name for host in joining))
         keeps |= _in_use(context, joining)
     undone_steps = {host.name: begun[host.name] for host in hosts if host.name not in keeps}

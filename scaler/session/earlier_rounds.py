@@ -22,7 +22,7 @@ class EarlierRounds(NamedTuple):
         for plan in self.plans:
             if group == "loadbalancers":
                 hosts += map(plan.host, plan.hosts_of(Tag.ADDS_BALANCER))
-            elif plan.adds_to == group:
+            elif plan.adds_to == group and not plan.kind.precedes_join:
                 hosts += plan.joining
         return hosts
 
@@ -33,3 +33,8 @@ class EarlierRounds(NamedTuple):
     def reconfigures(self, component: str) -> bool:
         """Return whether ``component``, like kube-apiserver, will have restarted with new settings."""
         return any(f"{component}.service" in plan.reconfigured_units for plan in self.plans)
+
+    @property
+    def moves_etcd(self) -> bool:
+        """Return whether the only member of etcd will have got TLS and the URLs that new members need."""
+        return any(plan.has_step(Tag.MOVES_ETCD) for plan in self.plans)

@@ -8,6 +8,10 @@ from scaler.errors import PreflightError, UnreachableError
 from scaler.session import refused_commands
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.findings import Finding
+    from scaler.model.inventory import Cluster
     from scaler.session.session import Session
 
 
@@ -16,18 +20,32 @@ def must_be_possible(session: Session, command: str, *, dead: bool = False) -> N
     cluster = session.cluster
     if command not in cluster.settings.refused_commands:
         return
-    why = None
-    if cluster.settings.masters_from_reference and session.current_refusal:
+    refuse(cluster, command, obstacles_of(session, command, dead=dead))
+    if command in refused_commands.CONTROL_PLANE and not session.planning.earlier_rounds.moves_etcd:
+        refused_commands.must_have_etcd_tls(cluster, command)
+
+
+def obstacles_of(session: Session, command: str, *, dead: bool = False) -> Sequence[Finding]:
+    """Return what rules ``command`` out now; raises PreflightError if only the inventory can say that."""
+    cluster = session.cluster
+    if command not in cluster.settings.refused_commands:
+        return ()
+    obstacles = None
+    if cluster.settings.masters_from_reference and session.current_obstacles:
         try:
-            why = session.current_refusal(session, command, dead=dead)
+            obstacles = session.current_obstacles(session, command, dead=dead)
         except UnreachableError:
             if not dead:
                 raise
             # Without the API, the removal changes only etcd's list of members.
-            why = ""
-    if why is None:
+            obstacles = ()
+    if obstacles is None:
         refused_commands.must_be_possible(cluster, command)
-    elif why:
+    return obstacles or ()
+
+
+def refuse(cluster: Cluster, command: str, obstacles: Sequence[Finding]) -> None:
+    """Raise PreflightError if ``command`` has ``obstacles``."""
+    if obstacles:
+        why = refused_commands.as_lines(obstacles)
         raise PreflightError(refused_commands.message(cluster, command, why), hint="nothing was changed")
-    elif command in refused_commands.CONTROL_PLANE:
-        refused_commands.must_have_etcd_tls(cluster, command)

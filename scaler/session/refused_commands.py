@@ -7,10 +7,18 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 # The commands that change masters or etcd members.
 CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+# The causes of the obstacles that add-master removes itself.
+PLAIN_ETCD = "etcd-without-tls"
+LACKS_ADDRESS = "certificate-lacks-address"
+ENDPOINT_ON_MASTER = "endpoint-names-master"
+UNKNOWN_BALANCERS = "balancers-unknown"
 
 
 def must_be_possible(cluster: Cluster, command: str) -> None:
@@ -21,6 +29,11 @@ def must_be_possible(cluster: Cluster, command: str) -> None:
             hint=f"nothing was changed; if this is no longer true, delete {command} from refused_commands in "
             f"{cluster.directory}/group_vars/all.yml",
         )
+
+
+def as_lines(obstacles: Iterable[Finding]) -> str:
+    """Return a line for each of ``obstacles``."""
+    return "\n".join("; ".join(str(obstacle).splitlines()) for obstacle in obstacles)
 
 
 def message(cluster: Cluster, command: str, why: str) -> str:
@@ -35,5 +48,5 @@ def must_have_etcd_tls(cluster: Cluster, command: str) -> None:
     if client and client.plain_http:
         raise PreflightError(
             message(cluster, command, "etcd runs without TLS"),
-            hint="use etcdctl; or run etcd with TLS at the hosts' addresses, and set etcd_client; nothing was changed",
+            hint="use etcdctl; a single member gets TLS with: scaler add-master HOST HOST; nothing was changed",
         )

@@ -78,7 +78,7 @@ class Session(Runner):
     # What the nodes have shown of the variables that the inventory does not set.
     node_reading: NodeReading = field(default_factory=NodeReading)
     # Returns the obstacles that a command has on an adopted cluster now.
-    current_refusal: Callable[..., str | None] | None = field(default=None, init=False)
+    current_obstacles: Callable[..., Sequence[Finding] | None] | None = field(default=None, init=False)
     _allows_preparation: bool = field(default=False, init=False)
     may_move_aside: bool = field(default=False, init=False)
 
@@ -140,9 +140,9 @@ class Session(Runner):
             message = f"the API does not answer at {failed}; using {server}"
             self.warnings += (Finding.action("endpoint-down", message, fix="see scaler status"),)
 
-    def recheck_refusals_with(self, current_refusal: Callable[..., str | None]) -> None:
-        """Let the commands in ``refused_commands`` call ``current_refusal``, in place of trusting the inventory."""
-        self.current_refusal = current_refusal
+    def recheck_refusals_with(self, current_obstacles: Callable[..., Sequence[Finding] | None]) -> None:
+        """Let the commands in ``refused_commands`` call ``current_obstacles``, in place of trusting the inventory."""
+        self.current_obstacles = current_obstacles
 
     def allow_preparation(self) -> None:
         """Let scaler turn swap off and install packages on new hosts, as with --prepare."""

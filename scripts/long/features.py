@@ -9,9 +9,9 @@ BASIC = ("access", "control_plane", "init", "lab", "runs", "setup", "status", "v
 # The parts that run the commands of each other feature, by its folder in scaler/.
 PARTS = {
     "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "
-    "endpoint_faults first_master_off grown_kubeasz guides host_kinds in_use ipvs_and_ipip kubeasz_ex_lb kubespray "
-    "master_clients master_routes old_python own_ca rejoin_adopted restore restore_calico restore_etcd_hosts "
-    "restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks workers_only",
+    "endpoint_faults first_master_off grown_kubeasz growth guides host_kinds in_use ipvs_and_ipip kubeasz_ex_lb "
+    "kubespray master_clients master_routes old_python own_ca rejoin_adopted restore restore_calico "
+    "restore_etcd_hosts restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks workers_only",
     "autoscaler": "automation",
     "cloud": "automation",
     "jobs": "automation failures jobs main_flows second_lab single_replicas team_inventory timer_sandbox traffic_flows",
@@ -21,7 +21,8 @@ PARTS = {
     "maintenance/certs": "automation certs guides kubelet_restarts maintenance masters released_maintenance used_hosts "
     "workers_only",
     "maintenance/defrag": "defrag masters replaced_hosts",
-    "maintenance/endpoint": "bastion_life endpoint_faults first_master_off released_maintenance set_endpoint",
+    "maintenance/endpoint": "bastion_life endpoint_faults first_master_off growth released_maintenance set_endpoint",
+    "maintenance/growth": "growth",
     "maintenance/reboot": "bastion_life failures host_kinds in_use leaving machines maintenance master_routes "
     "power_cuts released_maintenance second_lab single_replicas traffic_adopted traffic_flows workers_only",
     "maintenance/restore": "bastion_life masters restore restore_calico restore_etcd_hosts restore_nodes "

@@ -166,6 +166,10 @@ class FakeEtcd:
         self.all.remove(self._found(member))
         self._answer()
 
+    def set_peer_url(self, member: Member, peer_url: str) -> None:
+        self._change()
+        self._found(member).url = peer_url
+
     def listed_by(self, member: Member) -> tuple[Member, ...]:
         found = next((m for m in self.all if m.id == member.id and m.runs), None)
         if found is None:
@@ -222,6 +226,10 @@ class FakeEtcd:
 
     def including(self, hosts: Iterable[Host]) -> FakeEtcd:
         self.left_out -= {host.name for host in hosts}
+        return self
+
+    def through(self, client: object) -> FakeEtcd:
+        del client
         return self
 
     def without(self, hosts: Iterable[Host]) -> FakeEtcd:

@@ -1,4 +1,4 @@
-"""Print the plan and the result of all rounds of ``scaler apply``, and the differences that --check finds."""
+"""Print the plan and the result of a command with several rounds, and the differences that apply --check finds."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool,
     console = out()
     if plan.rounds:
         rounds = format_count(len(plan.rounds), "round")
-        console.print(f"Plan: apply on cluster {plan.cluster}, in {rounds}", style="bold")
+        console.print(f"Plan: {plan.change} on cluster {plan.cluster}, in {rounds}", style="bold")
     arrow = "->" if console.options.ascii_only else "→"
     counts = ", ".join(_changed_counts(clusters[0], clusters[-1], arrow))
     if counts and len(plan.rounds) > 1:
         paragraph(console, f"Result: {counts}", "bold")
     for number, (part, cluster) in enumerate(zip(plan.rounds, clusters, strict=False), start=1):
         console.print()
-        subject = "settings" if part.kind.effect == "maintenance" else part.change
+        subject = "settings" if part.applies_inventory and part.kind.effect == "maintenance" else part.change
         plan_view.show(part, cluster, verbose=verbose, title=f"Round {number}: {subject}")
     # Each round has printed its own impact.
     own_findings = plan.model_copy(update={"rounds": ()}).findings
@@ -89,13 +89,13 @@ def _result_data(result: CombinedResult) -> dict[str, Any]:
         if plan.applies_settings:
             # The repair of the endpoint has another key for its hosts.
             part.setdefault(result.plan.result, run.succeeded)
-        for key in ("added", "removed", result.plan.result, "repaired", "warnings"):
+        for key in filter(None, ("added", "removed", result.plan.result, "repaired", "warnings")):
             data[key] = list(dict.fromkeys([*data[key], *part.get(key, ())]))
         for key in ("failed", "left", "later", "measures"):
             data[key] |= part[key]
         for step, seconds in part["seconds"].items():
             data["seconds"][step] = round(data["seconds"].get(step, 0) + seconds, 3)
-        data["changed"] |= part["changed"]
+        data["changed"] |= part["changed"] or not run.failed
         data["run"] = run.run
         data["runs"].append(run.run)
     return data
@@ -110,7 +110,9 @@ def _error(result: CombinedResult) -> ScalerError | None:
         error = outcome.error(run, {})
         if error and plan.applies_settings and not run.left:
             error.hint = "correct the inventory, or repair the host; then run the same command again"
-    if error is None or isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
+    # A rollback undoes the preparation for a join too.
+    has_changed = bool(result.error) or any(run.succeeded for run in outcomes)
+    if error is None or isinstance(error, AbortedError) or not has_changed:
         return error
     if result.error:
         error.message = as_lines(["the earlier rounds are done; in the next one:", error.message])

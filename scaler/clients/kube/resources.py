@@ -72,6 +72,7 @@ ACCESS_REVIEWS = Resource("authorization.k8s.io", "subjectaccessreviews", "v1", 
 OWN_ACCESS_REVIEWS = Resource("authorization.k8s.io", "selfsubjectaccessreviews", "v1", "SelfSubjectAccessReview")
 # The versions of these depend on the version of Kubernetes.
 DISRUPTION_BUDGETS = Resource("policy", "poddisruptionbudgets")
+CRON_JOBS = Resource("batch", "cronjobs")
 ENDPOINT_SLICES = Resource("discovery.k8s.io", "endpointslices")
 SERVICE_CIDRS = Resource("networking.k8s.io", "servicecidrs")
 

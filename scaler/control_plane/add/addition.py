@@ -315,7 +315,13 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     # the members of etcd then do not show which hosts are masters already.
     query_balancers_on_workers = not session.cluster.has_stacked_etcd
     with plan_checks.as_preflight_error():
-        return membership.inspect(context, query_workers=query_balancers_on_workers, include_down_backends=True)
+        table = membership.inspect(context, query_workers=query_balancers_on_workers, include_down_backends=True)
+    if session.planning.earlier_rounds.moves_etcd:
+        # Only the member's later URL will name its host.
+        members = (session.cluster.etcd[0].name,)
+        rows = tuple(row.model_copy(update={"hosts": members}) if row.of_etcd else row for row in table.rows)
+        return table.model_copy(update={"rows": rows})
+    return table
 
 
 def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:

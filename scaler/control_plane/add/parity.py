@@ -73,7 +73,8 @@ class RunningHosts:
         if is_etcd_default:
             # 0 leaves the quota unset on the new members, which then use the default too.
             quota = 0
-        return Addition(hosts=new, group=self._group, names=sans_by_flag, files=files, quota=quota)
+        moves_etcd = self._session.planning.earlier_rounds.moves_etcd
+        return Addition(new, self._group, names=sans_by_flag, files=files, quota=quota, precedes_etcd_move=moves_etcd)
 
     def check(self, addition: Addition) -> list[Finding]:
         """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""

@@ -75,6 +75,7 @@ SHARED_KEYS = {
         "installs_balancers",
         "away",
     },
+    "plan.final_endpoint": {"vip", "balancers", "address", "allow_runtime_restart", "prepare"},
     "plan.reboot": {"command_timeout", "boot_timeout", "max_unavailable", "boot_ids", "by_power", "left_out"},
     "plan.upgrade": {"versions", "before", "max_unavailable", "requested_dns"},
     "plan.settings_change": {"max_unavailable"},

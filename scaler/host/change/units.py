@@ -56,7 +56,7 @@ def begin_job(verb: str, unit: str, seconds: float) -> str:
 
 
 @contextlib.contextmanager
-def _killing_after_grace(unit: str, *, spare_listener: bool) -> Iterator[None]:
+def _killing_after_grace(unit: str, *, spare_listener: bool, seconds: float = GRACE_SECONDS) -> Iterator[None]:
     """Kill the present process of ``unit`` if it is slow to exit during the block.
 
     With ``spare_listener``, the grace period begins when the process has closed its ports.
@@ -65,10 +65,10 @@ def _killing_after_grace(unit: str, *, spare_listener: bool) -> Iterator[None]:
     job_ended = threading.Event()
 
     def watch() -> None:
-        deadline = time.monotonic() + scaled(GRACE_SECONDS)
+        deadline = time.monotonic() + scaled(seconds)
         while not job_ended.wait(0.2) and process.read("cmdline"):
             if spare_listener and _listens(process):
-                deadline = time.monotonic() + scaled(GRACE_SECONDS)
+                deadline = time.monotonic() + scaled(seconds)
             elif time.monotonic() > deadline:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(process.pid), signal.SIGKILL)
@@ -112,6 +112,12 @@ def stop(units: List[str]) -> None:
 def terminate(unit: str, *, wait: bool) -> None:
     """Stop ``unit``, and leave it enabled."""
     exit_on(run_job("stop" if wait else "stop --no-block", unit))
+
+
+def stop_only_api_server() -> str:
+    """Stop the API server without which the API is away, with little time for its last requests; return the error."""
+    with _killing_after_grace(APISERVER, spare_listener=True, seconds=1.0):
+        return error_of(systemctl("stop", APISERVER))
 
 
 def start_later(unit: str, seconds: int) -> None:

@@ -11,6 +11,7 @@ from scaler.errors import PreflightError
 from scaler.host.unit_files import parse_unit
 from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
+from scaler.model.etcd import client_url, peer_url
 from scaler.model.names import is_address
 from scaler.model.setting_lines import with_address, with_word
 from scaler.model.worker_model import PLACEHOLDER, placeholder
@@ -159,6 +160,22 @@ def read(
     return part
 
 
+def must_serve_other_hosts(parts: Sequence[Part]) -> None:
+    """Raise PreflightError unless etcd is used with TLS, at the address of its host."""
+    for part in parts:
+        obstacles = [] if all(part.tls.values()) else ["etcd is used without TLS"]
+        urls = {"initial-advertise-peer-urls": peer_url(part.host), "advertise-client-urls": client_url(part.host)}
+        for flag, url in urls.items() if part.is_etcd else ():
+            if part.setting(flag).split(",")[0] != url:
+                obstacles.append(f"etcd has --{flag}={part.setting(flag)}, not {url}")
+        if obstacles:
+            raise PreflightError(
+                f"{part.host.name}: {'; '.join(obstacles)}",
+                hint="if it is the only master and member: scaler add-master HOST HOST; otherwise change that on "
+                "each member; nothing was changed",
+            )
+
+
 def host_pattern(host: Host) -> str:
     """Return a regular expression for ``host`` in a URL: its addresses, and its names with any domain."""
     names = (
@@ -233,15 +250,13 @@ def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
 
 
 def _unsupported_settings(part: Part) -> Iterator[str]:
-    if not all(part.tls.values()):
-        yield "etcd is used without TLS"
     if not part.is_etcd:
+        for name in CONTROL_PLANE[1:]:
+            if part.setup.setting(name, "leader-elect", "leaderElection.leaderElect").lower() == "false":
+                yield f"{name} runs without leader election, so a second one would work against it"
         if part.setting("secure-port") not in {"", "6443"}:
             yield "its API server does not listen on port 6443"
         return
-    for flag, port in (("initial-advertise-peer-urls", 2380), ("advertise-client-urls", 2379)):
-        if part.setting(flag).split(",")[0] != (url := f"https://{join_host_port(part.host.address, port)}"):
-            yield f"etcd has --{flag}={part.setting(flag)}, not {url}"
     if part.setting("force-new-cluster") == "true":
         yield "etcd runs with --force-new-cluster"
     if not part.setting("data-dir").startswith("/"):

@@ -267,6 +267,8 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
     else:
         _must_match_unit_files(session.ssh, source)
+    if not addition.precedes_etcd_move:
+        master.must_serve_other_hosts(parts)
     parts = [master.with_ipv6(session.ssh, part, addition.hosts) for part in parts]
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:

@@ -82,6 +82,35 @@ def with_unset(cluster: Cluster, values: Mapping[str, str | bool]) -> dict[Path,
     return contents
 
 
+def with_keys(cluster: Cluster, name: str, values: Mapping[str, str | bool | None]) -> dict[Path, str]:
+    """Return the new text of the file with the mapping ``name``, which gets ``values``; None deletes a key."""
+    found = Sources(cluster.hosts_file, cluster.directory).definitions(name)
+    if len(found) != 1 or not pairs(found[0].value):
+        raise InputError(
+            f"scaler finds no single mapping {name} that it can edit in the files of {cluster.hosts_file}",
+            hint=f"set {name} once, in {cluster.directory}/group_vars/all.yml; then run the same command again",
+        )
+    variable = found[0]
+    content = text.read(variable.path)
+    for key, value in values.items():
+        present = _keys_of(content, variable)
+        if key in present or value is not None:
+            last = list(present.values())[-1]
+            content = _edit(content, present.get(key, last), key, value)
+    return {variable.path: content}
+
+
+def _keys_of(content: str, variable: WrittenVariable) -> dict[str, WrittenVariable]:
+    """Return the entries of the mapping ``variable`` in ``content``, the text of its file."""
+    keys = {}
+    for _, name, mapping in _entries(_compose(content)):
+        if (name.value, name.start_mark.line + 1) == (variable.name, variable.line):
+            for key, value in pairs(mapping):
+                place = f"{variable.path}:{key.start_mark.line + 1}"
+                keys[key.value] = variable._replace(name=key.value, place=place, value=value)
+    return keys
+
+
 def files_with_versions(cluster: Cluster) -> list[Path]:
     """Return the files that set versions."""
     files = Sources(cluster.hosts_file, cluster.directory)
@@ -140,8 +169,7 @@ def _locate(content: str, at: WrittenVariable) -> tuple[int, int, int, bool]:
         if found := re.compile(rf"\s*({at.name})[ \t]*=[ \t]*([^\s#]*)").match(content, *line.span()):
             return found.start(1), *found.span(2), False
     else:
-        # The loader in Python, whose marks count characters. Unlike Ansible's, it accepts no tabs.
-        for parent, key, value in _entries(yaml.compose(content.replace("\t", " "), Loader=yaml.SafeLoader)):
+        for parent, key, value in _entries(_compose(content)):
             start, end = value.start_mark.index, value.end_mark.index
             if (key.value, key.start_mark.line + 1) == (at.name, at.line) and not re.match(
                 "[&!|>]", content[start:end]
@@ -151,6 +179,11 @@ def _locate(content: str, at: WrittenVariable) -> tuple[int, int, int, bool]:
         f"{at.place}: scaler cannot edit {at.name} in this form",
         hint="write it as plain text on its own line, without an anchor or a tag; then run the same command again",
     )
+
+
+def _compose(content: str) -> yaml.Node | None:
+    # The loader in Python, whose marks count characters. Unlike Ansible's, it accepts no tabs.
+    return yaml.compose(content.replace("\t", " "), Loader=yaml.SafeLoader)
 
 
 def _entries(node: Any) -> Iterator[tuple[Any, Any, Any]]:  # noqa: ANN401 - any kind of node

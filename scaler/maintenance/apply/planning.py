@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from scaler.maintenance.apply.differences import HostDifferences, RoundRequest
     from scaler.model.drain import Drain
     from scaler.model.inventory import Host
-    from scaler.model.plans.plan import Plan, StepSpec
+    from scaler.model.plans.plan import Plan
     from scaler.session.session import Session
 
 
@@ -232,28 +232,13 @@ class RoundPlanner:
         return host_list(sorted(names))
 
     def _combine(self) -> CombinedPlan:
-        plans = tuple(planned.plan for planned in self.rounds)
-        hosts: dict[str, Host] = {}
-        steps: list[StepSpec] = []
-        file_sources: dict[str, str] = {}
-        dns_nodes: set[str] = set()
-        for plan in plans:
-            file_sources |= plan.file_sources
-            dns_nodes.update(plan.dns_nodes)
-            hosts |= {host.name: host for host in plan.hosts}
-            steps += plan.steps
-        return CombinedPlan(
+        return CombinedPlan.of(
+            [planned.plan for planned in self.rounds],
             change="apply",
             cluster=self._cluster.name,
-            hosts=tuple(hosts.values()),
-            steps=tuple(steps),
             warnings=tuple(self._warnings),
-            on_failure="stop",
             adds_to="",
             skipped=self.skipped,
-            file_sources=file_sources,
-            dns_nodes=tuple(sorted(dns_nodes)),
-            rounds=plans,
         )
 
 

@@ -12,6 +12,7 @@ from scaler.applied import record
 from scaler.applied.groups import cluster_after, names_by_group, with_groups
 from scaler.applied.review import InventoryReview
 from scaler.change.change import Proposal
+from scaler.change.rounds import PLAN_AGAIN, must_be_as_confirmed
 from scaler.clients.local.files import sha256
 from scaler.control_plane.steps.move_endpoint import with_endpoint
 from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
@@ -25,13 +26,11 @@ from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 from scaler.model.plans.plan import CombinedPlan
-from scaler.model.plans.step import DrainStep, Tag
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
-from scaler.nodes.join.steps.prepare_hosts import planned_preparations
-from scaler.nodes.rejoin.aside import planned_asides
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator
 
     from scaler.change.change import Change, CombinedResult
     from scaler.change.commit import Committer
@@ -40,8 +39,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
     from scaler.model.plans.plan import CombinedPlan, Plan
     from scaler.session.session import Session
-
-_PLAN_AGAIN = "run the same command again: it plans the rest"
 
 
 class CheckedRounds(NamedTuple):
@@ -150,7 +147,7 @@ class Applier:
             title = f"round {number} of {len(planner.rounds)}"
             self.change.report.say(f"{title}: {confirmed.plan.change} {shown(host_list(names))}")
             if fingerprint_files(self.session.cluster, checked.plan) != checked.fingerprint:
-                raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
+                raise GuardError("a file that new nodes get was changed after the plan", hint=PLAN_AGAIN)
             current = confirmed if number == 1 else self._plan_again(planner, confirmed, result)
             result.skipped = current.plan.skipped | result.skipped
             if current.plan.empty:
@@ -178,11 +175,10 @@ class Applier:
         own_runs = [outcome.run for _, outcome in result.runs]
         last_run = record.read_last_run(session)
         if last_run and last_run not in (self._reviewed_run, *own_runs):
-            raise GuardError(f"run {last_run} has applied another inventory meanwhile", hint=_PLAN_AGAIN)
+            raise GuardError(f"run {last_run} has applied another inventory meanwhile", hint=PLAN_AGAIN)
         plan = planner.plan_later_round(session, confirmed.request)
         current = confirmed._replace(plan=plan, session=session)
-        if unconfirmed := list(_unconfirmed_changes(current, confirmed)):
-            raise GuardError("\n".join(["the cluster has changed since the plan:", *unconfirmed]), hint=_PLAN_AGAIN)
+        must_be_as_confirmed(current, confirmed)
         return current
 
     def _update_cluster(self, finished: PlannedRound) -> None:
@@ -195,29 +191,6 @@ class Applier:
                 listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
                 cluster = with_groups(listed, names_by_group(cluster))
         self.session.use(cluster_after(cluster, finished.plan))
-
-
-def _unconfirmed_changes(current: PlannedRound, confirmed: PlannedRound) -> Iterator[str]:
-    """Yield a line for each way in which a round that was planned again exceeds the ``confirmed`` one."""
-    before = _effects_by_host(confirmed)
-    for label, effects in _effects_by_host(current).items():
-        for name, effect in effects.items():
-            if before[label].get(name) != effect:
-                yield f"{name}: its {label} is not as planned"
-
-
-def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
-    """Return the parts of a plan that the operator has confirmed for each host, by their names in a message."""
-    plan = planned.plan
-    return {
-        "machine ID": planned.session.planning.machine_ids,
-        "identity": plan.identities,
-        "preparation": planned_preparations(plan),
-        "earlier installation": planned_asides(plan),
-        "drain": dict.fromkeys(plan.hosts_of(DrainStep), True),
-        "change of settings": plan.settings_change.hosts if plan.settings_change else {},
-        "change of labels and taints": plan.marks_changes,
-    }
 
 
 def left_out_of(result: CombinedResult) -> list[Finding]:

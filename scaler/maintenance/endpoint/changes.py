@@ -12,7 +12,7 @@ CHANGES = (
         view=lambda: view.EndpointView,
         inventory_edits=lambda: inventory.edits,
         rollback_by="undo",
-        fields={"endpoint"},
+        fields={"endpoint", "final_endpoint"},
         steps=lambda: [PREPARE_HOSTS, *steps_of(recipe)],
         abandon_advice=("it may use another endpoint than the inventory has: run set-endpoint again",),
     ),

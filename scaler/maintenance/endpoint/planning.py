@@ -16,14 +16,11 @@ from scaler.control_plane.load_balancers.moves import unfinished_error
 from scaler.control_plane.load_balancers.steps.backends import read_backends
 from scaler.engine import history
 from scaler.engine.host_context import hosts_except
-from scaler.engine.journal import state_dir
 from scaler.engine.undo import commit_reason
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
-from scaler.install.certificates import signer_for, survey
 from scaler.inventory import preview
-from scaler.maintenance.certs.planning import unusable_hosts
 from scaler.maintenance.endpoint import facts, recipe, target
-from scaler.maintenance.endpoint.steps.certificates import has_name, served_certificate
+from scaler.maintenance.endpoint.served import ServedCertificates
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
@@ -44,16 +41,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange, EndpointOptions
     from scaler.session.session import Session
 
 
-def prepare(
-    session: Session, options: target.EndpointOptions, *, allow_runtime_restart: bool, progress: Callable[[str], None]
-) -> Plan:
+def prepare(session: Session, options: EndpointOptions, *, progress: Callable[[str], None]) -> Plan:
     """Read the cluster and return the plan; nothing is changed."""
     cluster = session.cluster
-    wanted, hosts = target.choose(cluster, options)
+    joining = session.planning.earlier_rounds.joining("masters")
+    wanted, hosts = target.choose(cluster.model_copy(update={"masters": (*cluster.masters, *joining)}), options)
     away = direct_api.connect(session)
     target.must_keep_old_vip(cluster, wanted, away)
     wanted = _keep_foreign_balancers(session, wanted)
@@ -62,7 +58,7 @@ def prepare(
     earlier, change = continued_move(cluster, wanted)
     if change.old == change.new:
         _must_keep_balancers(cluster, change)
-    update = {"away": away, "runtime_restarts": tuple(cluster.hosts()) if allow_runtime_restart else ()}
+    update = {"away": away, "runtime_restarts": tuple(cluster.hosts()) if options.allow_runtime_restart else ()}
     plan = _plan(session, change.model_copy(update=update), hosts, progress, first=not earlier)
     return plan.model_copy(update={"resumes": earlier})
 
@@ -144,12 +140,15 @@ def _plan(
     if changed or objects or workloads or files or change.old != change.new or not first:
         # The masters are in each run of a move, and so link the runs for a rollback.
         changed |= {master.name for master in serving}
-    hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *balancers)}
+    # Their certificates will be like those of the running masters.
+    joining = session.planning.earlier_rounds.joining("masters") if changed else []
+    lacking += [host.name for host in joining if lacking]
+    hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *joining, *balancers)}
     plan = recipe.plan(
         cluster,
         list(hosts.values()),
         change,
-        without_name=[master.name for master in serving if master.name in {*lacking, *interrupted}],
+        without_name=[master.name for master in (*serving, *joining) if master.name in {*lacking, *interrupted}],
         balancers=[host.name for host in balancers],
         new_backends=new_backends,
         warnings=(*_findings(cluster, change, lacking), *warnings),
@@ -238,25 +237,10 @@ def _findings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) 
 
 def masters_without_name(session: Session, masters: Sequence[Host], change: EndpointChange) -> list[str]:
     """Return the ``masters`` whose certificate lacks the new name; raises an error if scaler cannot add the name."""
-    cluster = session.cluster.model_copy(update={"masters": tuple(masters), "etcd": ()})
-    read = survey(session.ssh, session.clock, cluster, (), state_dir() / cluster.name)
-    for error in read.away.values():
-        raise error
-    unusable_hosts(cluster, read)
-    served = {master.name: served_certificate(read.found[master.name]) for master in masters}
+    served = ServedCertificates(session, masters)
     if change.old != change.new and not change.installs_balancers:
-        _must_lead_to(session, change.new, list(served.values()))
-    lacking = {name: each for name, each in served.items() if not has_name(each, change.name)}
-    signer = signer_for(session.ssh, session.clock, cluster, read)
-    for name, certificate in lacking.items():
-        if certificate is None or not signer.can_sign(certificate):
-            raise PreflightError(
-                f"{name}: the API server's certificate lacks {change.name}, "
-                "and the key of its CA is neither in pki_dir nor on a master",
-                hint=f"copy the key into {cluster.settings.pki_dir}, "
-                "or install certificates with that name on all masters; nothing was changed",
-            )
-    return list(lacking)
+        _must_lead_to(session, change.new, list(served.by_master.values()))
+    return served.lacking(dict.fromkeys(served.by_master, change.name))
 
 
 def _must_lead_to(session: Session, endpoint: str, certificates: Sequence[x509.Certificate | None]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -12,7 +12,7 @@ from scaler.errors import GuardError, InputError
 from scaler.model.base import message_of
 from scaler.model.endpoints import join_host_port, split_host_port
 from scaler.model.names import Address, Endpoint
-from scaler.model.plans.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange, EndpointOptions
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -24,15 +24,7 @@ if TYPE_CHECKING:
 PORTS = (6443, 8443, 16443)
 
 
-class EndpointOptions(NamedTuple):
-    """The valid options of set-endpoint."""
-
-    vip: str
-    balancers: Sequence[str]
-    address: str
-
-
-def parse(vip: str, balancers: Sequence[str], address: str) -> EndpointOptions:
+def parse(vip: str, balancers: Sequence[str], address: str, *, allow_runtime_restart: bool = False) -> EndpointOptions:
     """Return the options; raises InputError unless they name one endpoint."""
     names = list(dict.fromkeys(name.strip() for each in balancers for name in each.split(",") if name.strip()))
     if bool(address) == bool(vip or names) or (balancers and not names):
@@ -44,7 +36,10 @@ def parse(vip: str, balancers: Sequence[str], address: str) -> EndpointOptions:
     if names[1:] and not vip:
         raise InputError("several load balancers need one address for their clients", hint="add --vip ADDRESS")
     return EndpointOptions(
-        _validate("--vip", vip, TypeAdapter(Address)), names, _validate("--address", address, TypeAdapter(Endpoint))
+        vip=_validate("--vip", vip, TypeAdapter(Address)),
+        balancers=tuple(names),
+        address=_validate("--address", address, TypeAdapter(Endpoint)),
+        allow_runtime_restart=allow_runtime_restart,
     )
 
 

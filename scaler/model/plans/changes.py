@@ -21,6 +21,7 @@ _HOST_FEATURES = (
     "maintenance.certs",
     "maintenance.defrag",
     "maintenance.endpoint",
+    "maintenance.growth",
     "maintenance.restore",
 )
 _POOL_FEATURES = ("cloud",)
@@ -81,6 +82,9 @@ class ChangeKind(NamedTuple):
     recovers_api: Deferred[Callable[..., Any]] | None = None
     # A host works after each of its steps that has no undo. So it is not incomplete if another host stops the run.
     may_stop_between_steps: bool = False
+    # It only prepares the cluster for the join of its hosts. Its run ends as stopped, and the run of the join continues
+    # it: so a rollback of that run undoes both.
+    precedes_join: bool = False
 
     def all_steps(self) -> set[Step]:
         """Return the steps that the change may have on any host."""

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field
 
 from scaler.model.base import Value
 from scaler.model.endpoints import split_host_port
-from scaler.model.names import Endpoint, NodeName
+from scaler.model.names import Address, Endpoint, NodeName
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -17,6 +17,17 @@ if TYPE_CHECKING:
 
 # The fields with which another machine can repeat a move.
 _SUMMARY_FIELDS = {"old", "new", "is_vip", "balancers", "installs_balancers", "on_masters"}
+
+
+class EndpointOptions(Value):
+    """The options that name a new endpoint: a VIP, the hosts of load balancers, or a load balancer of the site."""
+
+    vip: Address | Literal[""] = ""
+    balancers: tuple[str, ...] = ()
+    address: Endpoint | Literal[""] = ""
+    allow_runtime_restart: bool = False
+    # Missing packages may be installed on the load balancers, as with --prepare.
+    prepare: bool = False
 
 
 class EndpointChange(Value):

@@ -23,7 +23,7 @@ from scaler.model.plans import known_steps
 from scaler.model.plans.candidates import Candidates, Effect
 from scaler.model.plans.changes import ChangeKind, Deferred, find_change
 from scaler.model.plans.endpoint import EndpointMove
-from scaler.model.plans.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange, EndpointOptions
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.pods import Leaving
 from scaler.model.plans.restored_nodes import RestoredNodes
@@ -37,7 +37,7 @@ from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Collection, Iterable, Sequence
 
     from scaler.model.plans.step import Step
 
@@ -358,6 +358,8 @@ class Plan(AnyPlan):
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
+    # The endpoint that the command moves the cluster to, with this run or after it; a resume continues to there.
+    final_endpoint: EndpointOptions | None = Field(default=None, exclude_if=lambda value: value is None)
     # The next nine fields each belong to one command in maintenance/. Other code reads only the properties below.
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -550,6 +552,28 @@ class CombinedPlan(Plan):
     """The hosts and steps of all ``rounds`` of a command, to confirm them at once; only the rounds are run."""
 
     rounds: tuple[Plan, ...] = ()
+
+    @classmethod
+    def of(cls, rounds: Sequence[Plan], **fields: Any) -> Self:  # noqa: ANN401 - those of the plan
+        """Return the plan that has ``rounds``, with further ``fields``."""
+        hosts: dict[str, Host] = {}
+        steps: list[StepSpec] = []
+        file_sources: dict[str, str] = {}
+        dns_nodes: set[str] = set()
+        for plan in rounds:
+            file_sources |= plan.file_sources
+            dns_nodes.update(plan.dns_nodes)
+            hosts |= {host.name: host for host in plan.hosts}
+            steps += plan.steps
+        return cls(
+            hosts=tuple(hosts.values()),
+            steps=tuple(steps),
+            on_failure="stop",
+            file_sources=file_sources,
+            dns_nodes=tuple(sorted(dns_nodes)),
+            rounds=tuple(rounds),
+            **fields,
+        )
 
     @property
     def findings(self) -> tuple[Finding, ...]:

@@ -35,6 +35,7 @@ class Tag(Enum):
     DISABLES_BACKEND = auto()
     RESTARTS_API_SERVERS = auto()
     PAUSES_API_SERVERS = auto()
+    MOVES_ETCD = auto()  # The only member gets other URLs and TLS.
     MOVES_VIP = auto()
     RETURNS_VIP = auto()
     EVICTS_DNS = auto()

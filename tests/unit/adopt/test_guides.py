@@ -104,7 +104,7 @@ ROWS = {
     "qist": Row(QIST, add_master=("5443", "127.0.0.1:6443", "root")),
     "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443",)),
     "the hard way 1.21": Row(HARD_WAY, BY_HAND, ("external",)),
-    "the hard way 1.32": Row(HARD_WAY_2025, add_master=("certificate", M1, "TLS", "--cert-file", "--etcd-servers")),
+    "the hard way 1.32": Row(HARD_WAY_2025, add_master=("certificate", M1, "TLS", "add-master HOST HOST --vip")),
     "mmumshad": Row(MMUMSHAD, options=("--reference=n1", f"--loadbalancer={LB}")),
     "the harder way": Row(HARDER_WAY, BY_HAND, ("external",)),
     "githubixx": Row(GITHUBIXX, add_master=("/ssl/api.pem", "--cluster-signing-key-file", "root")),
@@ -340,11 +340,11 @@ def test_an_etcd_without_tls_is_neither_restored_nor_defragmented(start: Any) ->
         assert scaler(command, "--cluster=prod", "--plan", exit_code=4)["message"] == naming(command, "TLS")
 
 
-def test_a_refusal_has_a_line_for_each_obstacle_and_knows_the_name_of_a_master(start: Any) -> None:
+def test_a_refusal_has_a_line_for_each_obstacle_and_knows_the_name_of_a_master(start: Any, tmp_path: Path) -> None:
     start(HARD_WAY_2025)
     adopt()
-    refusal = scaler("add-master", f"n3={N3}", "--cluster=prod", "--allow-even", "--plan", exit_code=4)["message"]
-    _, certificate, etcd, endpoint = refusal.splitlines()
+    refusal = reading.read(tmp_path / "prod").settings.refused_commands["add-master"]
+    certificate, etcd, endpoint = refusal.splitlines()
     assert (certificate, etcd, endpoint) == (naming("certificate"), naming("TLS"), naming(API_NAME, "m1", "/etc/hosts"))
     assert "load balancer" not in refusal
 

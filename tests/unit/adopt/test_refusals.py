@@ -43,7 +43,7 @@ def refusal(directory: Path, command: str, *, dead: bool = False) -> str:
     cluster = reading.read(directory / "prod")
     assert command in cluster.settings.refused_commands
     with opened(cluster) as session:
-        session.recheck_refusals_with(recheck.current_refusal)
+        session.recheck_refusals_with(recheck.current_obstacles)
         try:
             refusals.must_be_possible(session, command, dead=dead)
         except PreflightError as error:
@@ -54,7 +54,7 @@ def refusal(directory: Path, command: str, *, dead: bool = False) -> str:
 def test_no_command_is_refused_after_the_endpoint_has_moved(start: Any, tmp_path: Path) -> None:
     start(BY_NAME)
     adopt()
-    assert refusal(tmp_path, "add-master") == naming(NAME, "scaler set-endpoint --vip")
+    assert refusal(tmp_path, "add-master") == naming(NAME, "scaler add-master HOST HOST --vip")
     move_to_vip(tmp_path / "prod")
     start(BY_VIP)
     for command in ("add-master", "remove-master", "add-etcd", "remove-etcd"):
@@ -102,7 +102,7 @@ def test_a_missing_signer_refuses_only_new_masters(start: Any, tmp_path: Path) -
 def test_etcd_must_have_tls_in_the_cluster_and_in_the_inventory(start: Any, tmp_path: Path, *, dead: bool) -> None:
     start(replace(KUBEASZ, etcd_tls=False))
     adopt()
-    assert refusal(tmp_path, "remove-master", dead=dead) == naming("TLS", "--cert-file")
+    assert refusal(tmp_path, "remove-master", dead=dead) == naming("TLS", "scaler add-master")
     start(KUBEASZ)
     assert refusal(tmp_path, "remove-master", dead=dead) == naming("TLS")
 

@@ -130,7 +130,10 @@ def _worker_backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]
 def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restarts and pauses of the API servers that stay."""
     masters = _staying_masters(plan, cluster)
-    if plan.has_step(Tag.RESTARTS_API_SERVERS):
+    balancers = load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    if plan.has_step(Tag.RESTARTS_API_SERVERS) and plan.final_endpoint and not balancers:
+        yield masters, "write the new --etcd-servers, without a restart"
+    elif plan.has_step(Tag.RESTARTS_API_SERVERS):
         pace = ", one at a time" if len(masters) > 1 else ""
         yield masters, f"restart the API server {_restart_reason(plan, cluster)}{pace}"
     if plan.has_step(Tag.PAUSES_API_SERVERS):

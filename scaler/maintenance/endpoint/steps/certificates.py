@@ -61,21 +61,31 @@ class AddName(Step):
         """Replace the certificate, and wait until it is served."""
         name = edits.change_in(context.plan).name
         for host in hosts:
-            edits.apply(context, host, _edits(context, files.read(context, host), name))
-            _load(context, host)
-            if not has_name(served_certificate(files.read(context, host)), name):
-                raise StepError(
-                    f"{host.name}: its API server presents no certificate for {name}",
-                    hint=f"scaler certs list {host.name}",
-                )
+            add_name(context, host, name)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Restore the previous certificate, once no client needs the new name."""
         if not edits.is_final(context):
             move_all_back(context)
-            edits.revert(context, host, "certificate")
-            _load(context, host)
+            restore_certificate(context, host)
+
+
+def add_name(context: StepContext, master: Host, name: str) -> None:
+    """Ensure that the API server of ``master`` presents a certificate with ``name``."""
+    edits.apply(context, master, _edits(context, files.read(context, master), name))
+    _load(context, master)
+    if not has_name(served_certificate(files.read(context, master)), name):
+        raise StepError(
+            f"{master.name}: its API server presents no certificate for {name}",
+            hint=f"scaler certs list {master.name}",
+        )
+
+
+def restore_certificate(context: StepContext, master: Host) -> None:
+    """Ensure that the API server of ``master`` presents the certificate that it had before the run."""
+    edits.revert(context, master, "certificate")
+    _load(context, master)
 
 
 def _edits(context: StepContext, found: HostCertificates, name: str) -> list[TextEdit]:

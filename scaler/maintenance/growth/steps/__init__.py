@@ -1,0 +1,1 @@
+"""The steps that prepare a running control plane for further masters."""

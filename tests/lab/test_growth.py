@@ -1,0 +1,208 @@
+"""One add-master gives Kubernetes the hard way three masters. Each test continues after the one before it."""
+
+import base64
+import json
+import shlex
+from datetime import UTC, datetime
+from pathlib import Path
+lazy from collections.abc import Iterator
+
+import pytest
+
+from scaler.lab import images
+from scaler.lab.layout import Lab
+from scaler.lab.layouts import LabLayout
+from scaler.lab.tools import wait_until
+from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
+from tests.lab import site
+from tests.lab.endpoints import MASTERS, WORKERS, MovingCluster
+from tests.lab.foreign import NAME, Foreign, started
+from tests.lab.masters import differences, read_until
+from tests.lab.site import applications
+from tests.lab.writing import FULL, Pace, writing
+from tests.messages import naming
+
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
+
+HOSTS = (*MASTERS, *WORKERS)
+UNIT = "/etc/systemd/system/etcd.service"
+BEFORE_PROMOTION = [
+    ("step-intent", "master_addresses_added"),
+    ("step-done", "master_addresses_added"),
+    ("step-intent", "etcd_moved_to_tls"),
+    ("step-done", "etcd_moved_to_tls"),
+    ("step-done", "master_staged"),
+    ("step-done", "learner_started"),
+]
+AFTER_PROMOTION = [
+    ("step-done", "member_promoted"),
+    ("step-done", "inventory_written"),
+    ("step-done", "endpoint_balancers_installed"),
+    ("step-done", "endpoint_written"),
+]
+
+
+def hard_way(home: Path) -> Iterator[Foreign]:
+    with started(LabLayout.hard_way_2025, home, ["--workers=2"], ["--masters=3", "--workers=3"]) as found:
+        code, result = found.adopt("prod")
+        assert code == 0, result
+        yield found
+
+
+def moving(foreign: Foreign) -> MovingCluster:
+    return MovingCluster(Lab(NAME), foreign.home / "prod", foreign.environment)
+
+
+def add_master(foreign: Foreign) -> list[str]:
+    hosts = [f"{name}={foreign.hosts[name].address}" for name in MASTERS[1:]]
+    return ["add-master", *hosts, f"--vip={moving(foreign).vip}"]
+
+
+def kill_at(cluster: MovingCluster, kind: str, step: str, *argv: str) -> None:
+    with cluster.start(*argv, "--yes", output="jsonl") as process:
+        read_until(process, kind, step)
+        process.kill()
+    wait_until(lambda: not cluster.kube.within(2).why_not_ready(), "the API is back", timeout=120)
+
+
+def must_be_highly_available(cluster: MovingCluster) -> None:
+    status = cluster.does("status")
+    assert [member["healthy"] for member in status["etcd"]["members"]] == [True] * 3
+    assert [*map(cluster.peers, WORKERS)] == [{f"{cluster.vip}:8443"}] * 2
+    assert cluster.does("adopt", "--refresh")["differences"] == []
+    assert "refused_commands" not in (cluster.inventory / "group_vars/all.yml").read_text()
+    assert cluster.does("runs", "list", "--unfinished")["runs"] == []
+
+
+class TestKilled:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def foreign(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
+        yield from hard_way(tmp_path_factory.mktemp("home"))
+
+    def test_other_clients_of_etcd_are_named(self, foreign: Foreign) -> None:
+        url = f"http://{foreign.hosts['m1'].address}:2379"
+        restart = "systemctl daemon-reload; systemctl kill --signal=KILL etcd; systemctl restart etcd"
+        foreign.shell("m1", f"sed -i.old 's,listen-client-urls ,&{url}\\,,' {UNIT}; {restart}")
+        foreign.shell("m1", f"echo '0 1 * * * root etcdctl --endpoints={url} snapshot save /x' > /etc/crontab")
+        foreign.shell("n1", f"systemd-run --unit=client bash -c 'exec 3<>/dev/tcp/{url[7:-5]}/2379; sleep 600'")
+        try:
+            result = moving(foreign).envelope(*add_master(foreign), "--yes")
+        finally:
+            foreign.shell("n1", "systemctl stop client")
+            foreign.shell("m1", f"rm /etc/crontab; mv {UNIT}.old {UNIT}; {restart}")
+        assert (result["exit_code"], result["error"]["message"]) == (5, naming("m1: /etc/crontab", "n1: "))
+
+    @pytest.mark.parametrize(("kind", "step"), BEFORE_PROMOTION)
+    def test_a_rollback_restores_each_byte(self, foreign: Foreign, kind: str, step: str) -> None:
+        cluster = moving(foreign)
+        before = cluster.files("m1", *WORKERS)
+        kill_at(cluster, kind, step, *add_master(foreign))
+        (run,) = cluster.does("runs", "list", "--unfinished")["runs"]
+        cluster.does("runs", "rollback", run["run"], "--yes")
+        assert differences(before, cluster.files("m1", *WORKERS)) == []
+        assert foreign.shell("m1", "etcdctl member list").count("http://127.0.0.1:23") == 2
+        assert cluster.does("runs", "list", "--unfinished")["runs"] == []
+
+    def test_each_resume_continues_to_the_endpoint(self, foreign: Foreign) -> None:
+        cluster = moving(foreign)
+        argv = add_master(foreign)
+        for kind, step in (*BEFORE_PROMOTION[1:], *AFTER_PROMOTION):
+            kill_at(cluster, kind, step, *argv)
+            is_between_runs = not cluster.does("runs", "list", "--unfinished")["runs"]
+            argv = add_master(foreign) if is_between_runs else ["runs", "resume"]
+        cluster.does(*argv, "--yes")
+        must_be_highly_available(cluster)
+
+
+class TestOneCommand:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def foreign(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
+        yield from hard_way(tmp_path_factory.mktemp("home"))
+
+    def test_without_an_endpoint_the_refusal_has_the_command(self, foreign: Foreign) -> None:
+        *argv, _ = add_master(foreign)
+        result = moving(foreign).envelope(*argv, "--yes")
+        assert (result["exit_code"], result["error"]["hint"]) == (4, naming(f"scaler {shlex.join(argv)} --vip ADDRESS"))
+
+    def test_the_api_is_away_once_and_no_write_is_lost(self, foreign: Foreign) -> None:
+        cluster = moving(foreign)
+        # The writer at the first master stops before that is restarted behind the VIP.
+        pace = Pace(every=0.1, patience=1)
+        with cluster.start(*add_master(foreign), "--yes", output="jsonl") as process:
+            with writing(
+                Lab(NAME), "old", endpoint=cluster.server("m1"), pace=pace, inventory=cluster.inventory
+            ) as old:
+                read_until(process, "step-done", "endpoint_written")
+            with writing(Lab(NAME), "vip", pace=FULL, inventory=cluster.inventory) as new:
+                result = json.loads(process.communicate(timeout=600)[0].splitlines()[-1])
+        assert (result["exit_code"], result["data"]["added"]) == (0, ["m2", "m3"]), result
+        assert [seconds > 2 for seconds, _ in old.figures["gaps"][:2]] in ([True], [True, False]), old.figures
+        assert (old.figures["lost"], new.figures["lost"], new.figures["failures"]) == ([], [], [])
+        must_be_highly_available(cluster)
+
+    def test_local_clients_keep_etcd_and_kubelets_do_not_get_it(self, foreign: Foreign) -> None:
+        assert foreign.shell("m1", "etcdctl member list").count("started") == 3
+        for name in ("crt", "key"):
+            foreign.hosts["m1"].exec(
+                ["tee", f"/root/{name}"], stdin=foreign.shell("n1", f"cat /var/lib/kubelet/kubelet.{name}")
+            )
+        etcdctl = [
+            "etcdctl",
+            f"--endpoints=https://{foreign.hosts['m2'].address}:2379",
+            "--cacert=/etc/etcd-pki/ca.crt",
+        ]
+
+        def status(*credentials: str) -> int:
+            return foreign.hosts["m1"].exec([*etcdctl, *credentials, "get", "x"], check=False).status
+
+        assert status("--cert=/etc/etcd-pki/member.crt", "--key=/etc/etcd-pki/member.key") == 0
+        assert status("--cert=/root/crt", "--key=/root/key") != 0
+
+    def test_the_cluster_works_without_the_first_master(self, foreign: Foreign) -> None:
+        cluster = moving(foreign)
+        foreign.move_registry("n1")
+        foreign.does("adopt", "--refresh", "--reference=n1")
+        start_webhook(cluster)
+        foreign.hosts["m1"].kill()
+        cluster.must_renew_leases(*WORKERS)
+        for number in range(4):
+            pod = ("run", f"pod{number}", f"--image={images.BUSYBOX_TAG}", "--labels=mutate=yes", "--restart=Never")
+            assert "mutated" in cluster.kubectl(*pod, "-o=jsonpath={.metadata.annotations}", "--", "echo", "hello")
+        cluster.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=120s", "pod/pod0")
+        assert cluster.kubectl("logs", "pod0") == "hello\n"
+        assert cluster.does("add-node", f"n3={foreign.hosts['n3'].address}", "--yes")["added"] == ["n3"]
+
+
+def start_webhook(cluster: MovingCluster) -> None:
+    """Start a webhook in a pod on n2, which fails closed for pods with the label mutate."""
+    now = datetime.now(UTC)
+    ca = new_ca("webhook", now)
+    pair = issue(ca, CertificateSubject("webhook", dns=("webhook.default.svc",)), [SERVER], now)
+    texts = {"server.py": Path(site.__file__).with_name("api").joinpath("server.py").read_text()}
+    texts["server.pem"] = b"".join(pair).decode()
+    command = ["/usr/bin/python3", "-I", "/site/server.py", "/site", "443"]
+    pod = applications.pod({"command": command}, applications.HOST_PROGRAMS, read_only=True) | {"nodeName": "n2"}
+    pod["volumes"].append({"name": "site", "secret": {"secretName": "webhook"}})
+    pod["containers"][0]["volumeMounts"].append({"name": "site", "mountPath": "/site"})
+    metadata = {"name": "webhook", "namespace": "default", "labels": {"app": "webhook"}}
+    cluster.kube.apply(
+        [
+            {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts},
+            {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod},
+        ]
+    )
+    cluster.kubectl("wait", "--for=condition=Ready", "--timeout=180s", "pod/webhook")
+    cluster.kubectl("expose", "pod/webhook", "--port=443")
+    service = {"namespace": "default", "name": "webhook", "path": "/mutate"}
+    hook = {
+        "name": "webhook.site.test",
+        "clientConfig": {"service": service, "caBundle": base64.b64encode(ca.certificate).decode()},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
+        "objectSelector": {"matchLabels": {"mutate": "yes"}},
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}
+    cluster.kubectl("apply", "-f", "-", stdin=json.dumps({**kind, "metadata": {"name": "site"}, "webhooks": [hook]}))
