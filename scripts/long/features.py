@@ -11,7 +11,8 @@ PARTS = {
     "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "
     "endpoint_faults first_master_off grown_kubeasz growth guides host_kinds in_use ipvs_and_ipip kubeasz_ex_lb "
     "kubespray master_clients master_routes old_python own_ca rejoin_adopted restore restore_calico "
-    "restore_etcd_hosts restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks workers_only",
+    "restore_etcd_hosts restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks "
+    "workers_only",
     "autoscaler": "automation",
     "cloud": "automation",
     "jobs": "automation failures jobs main_flows second_lab single_replicas team_inventory timer_sandbox traffic_flows",
