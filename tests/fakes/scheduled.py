@@ -170,6 +170,7 @@ class OwnCluster(Scheduled):
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, receiver: HTTPServer) -> None:
         self.hosts = WholeCluster(directory, masters=1, standby=tuple(f"w{number}" for number in range(4, 10)))
         opened(self.hosts, monkeypatch, directory)
+        monkeypatch.setattr("scaler.jobs.service.read_without_drivers", lambda _: self.hosts.session().cluster)
         super().__init__(directory, self.hosts.kube, monkeypatch, receiver)
         self.hosts.scheduler.scale(REPLICAS)
         self.kube.cidrs += [f"10.244.{number}.0/24" for number in range(40, 255)]
