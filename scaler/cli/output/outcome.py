@@ -113,7 +113,7 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
 def _show_measures(measures: Mapping[str, Any]) -> None:
     """Print the values that the steps of a run have recorded for the operator."""
     if seconds := measures.get("api_away_seconds"):
-        out().print(f"etcd has TLS; the API was away for {seconds:.1f} s")
+        out().print(f"the API was away for {seconds:.1f} s, while etcd got TLS")
     seconds = measures.get("two_voters_seconds")
     if seconds is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {seconds:.1f} s")

@@ -101,6 +101,7 @@ class MoveEtcd(Step):
         member = read_member(context.ssh, master)
         _set_peer_url(context, member, member.urls("initial-advertise-peer-urls")[0])
         _write_client(context, member)
+        context.undo_result = f"etcd and the API server on {master.name} run with their previous files"
 
 
 def _client_of(context: StepContext, member: Member) -> Etcd:
