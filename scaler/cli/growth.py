@@ -1,23 +1,19 @@
 """Show, confirm and run the rounds of ``scaler add-master``."""
 
-from scaler.change.change import CombinedResult, Proposal
-from scaler.change.rounds import must_be_as_confirmed
-from scaler.cli.output import apply_view
-from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
-from scaler.engine import history
-from scaler.errors import ScalerError
-from scaler.jobs import limits
-from scaler.maintenance.growth.rounds import Growth, Request, clusters_after
-from scaler.model.plans.step import Tag
-from scaler.session import session as sessions
+lazy from scaler.change.change import CombinedResult, Proposal
 lazy from scaler.change.commit import Committer
+lazy from scaler.change.rounds import must_be_as_confirmed
+lazy from scaler.cli.output import apply_view
 lazy from scaler.cli.run_change import ChangeCommand
-lazy from scaler.maintenance.growth.rounds import Planner, Round
+lazy from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
+lazy from scaler.engine import history
+lazy from scaler.errors import ScalerError
+lazy from scaler.jobs import limits
+lazy from scaler.maintenance.growth.rounds import Growth, Planner, Request, Round, clusters_after
 lazy from scaler.model.plans.plan import Plan
+lazy from scaler.model.plans.step import Tag
+lazy from scaler.session import session as sessions
 lazy from scaler.session.session import Session
-
-# What a round reports about the work that the next ones do.
-_LEFT_FOR_LATER = (POSTPONED_RESTART.cause, "etcd-servers-incomplete")
 
 
 def carry_out(command: ChangeCommand, session: Session, growth: Growth) -> None:
@@ -71,7 +67,9 @@ def _run_rounds(command: ChangeCommand, growth: Growth, committer: Committer | N
             return
         if plan.has_step(Tag.RESTARTS_API_SERVERS):
             earlier = set(report.findings).difference(outcome.findings)
-            report.retract([each for each in earlier if each.cause in _LEFT_FOR_LATER])
+            # What earlier rounds have reported about the work that this one has done.
+            left_for_later = (POSTPONED_RESTART.cause, "etcd-servers-incomplete")
+            report.retract([each for each in earlier if each.cause in left_for_later])
     growth.update_inventory(_next_session(command, growth.rounds[0].session))
 
 
