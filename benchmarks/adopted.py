@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,12 +14,14 @@ from scaler.lab import lab
 from scaler.lab.layout import Lab
 
 if TYPE_CHECKING:
-    from benchmarks.samples import Recorder
+    from pathlib import Path
+
+    from benchmarks.samples import Recorder, Sample
 
 LAB = "bench-ad"
 HOME = WORK / "adopted"
 # In a layout, the last worker stays empty.
-_UP = ("lab", "up", "--name", LAB, "--loadbalancers", "2", "--vip", "--workers", "2")
+_SHAPE = ("--loadbalancers", "2", "--vip", "--workers", "2")
 
 
 def measure(recorder: Recorder, rounds: int) -> None:
@@ -37,7 +40,8 @@ def measure(recorder: Recorder, rounds: int) -> None:
 
 def _grow_own(recorder: Recorder) -> None:
     scaler = Scaler(LAB)
-    recorder.results.kubernetes = scaler.run(*_UP, "--masters", "3").data["versions"]["kubernetes"]
+    up = scaler.run("lab", "up", "--name", LAB, *_SHAPE, "--masters", "3")
+    recorder.results.kubernetes = up.data["versions"]["kubernetes"]
     scaler.change("init")
     scaler.change("add-node", "n1")
     grow = partial(masters.change, scaler, "add-master", "m2", "m3")
@@ -45,26 +49,41 @@ def _grow_own(recorder: Recorder) -> None:
 
 
 def _grow_adopted(recorder: Recorder) -> None:
+    build(LAB)
+    recorder.add("add-master", ADOPTED, add_masters(adopt(), ADOPTED))
+
+
+def build(name: str) -> None:
+    """Create the lab ``name`` with a cluster of kubeasz with one master; m2, m3 and n2 stay empty."""
     for count in ("1", "3"):
-        Scaler(LAB).run(*_UP, "--layout", "kubeasz", "--masters", count)
-    hosts = {host.name: host for host in lab.find_hosts(LAB)}
-    scaler = adopt()
+        Scaler(name).run("lab", "up", "--name", name, *_SHAPE, "--layout", "kubeasz", "--masters", count)
+
+
+def add_masters(scaler: Scaler, title: str) -> Sample:
+    """Add m2 and m3 to the adopted cluster, while a client writes through the VIP."""
+    hosts = {host.name: host for host in lab.find_hosts(scaler.lab)}
     new = [f"{name}={hosts[name].address}" for name in ("m2", "m3")]
     grow = partial(masters.change, scaler, "add-master", *new)
     vip = hosts["lb1"].subnet[-2]
-    recorder.add("add-master", ADOPTED, masters.during_writes(scaler, ADOPTED, grow, f"{vip}:8443"))
+    return masters.during_writes(scaler, title, grow, f"{vip}:8443")
 
 
 def adopt() -> Scaler:
     """Adopt the lab's cluster of kubeasz, with an empty cache of its own; return scaler for it."""
-    shutil.rmtree(HOME, ignore_errors=True)
-    HOME.mkdir(parents=True)
-    variables = {"SCALER_INVENTORIES": str(HOME), "SCALER_CACHE_DIR": str(HOME / "cache")}
-    scaler = Scaler(LAB, cluster=str(HOME / LAB), variables=variables)
+    return adopt_with(Scaler(LAB), HOME, cache=HOME / "cache")
+
+
+def adopt_with(program: Scaler, home: Path, *, cache: Path) -> Scaler:
+    """Let ``program`` adopt its lab's cluster of kubeasz into an emptied ``home``; return it for that cluster."""
+    name = program.lab
+    shutil.rmtree(home, ignore_errors=True)
+    home.mkdir(parents=True)
+    variables = {"SCALER_INVENTORIES": str(home), "SCALER_CACHE_DIR": str(cache)}
+    scaler = replace(program, cluster=str(home / name), variables=variables)
     scaler.forget()
-    first = next(host for host in lab.find_hosts(LAB) if host.name == "m1")
-    inventory = HOME / "kubeasz-hosts"
+    first = next(host for host in lab.find_hosts(name) if host.name == "m1")
+    inventory = home / "kubeasz-hosts"
     inventory.write_text(first.exec(["cat", "/etc/kubeasz/clusters/lab/hosts"]).out)
-    login = ("--key", str(Lab(LAB).client_key), "--known-hosts", str(Lab(LAB).known_hosts))
-    scaler.run("adopt", str(first.address), "--name", LAB, "--installer-inventory", str(inventory), *login)
+    login = ("--key", str(Lab(name).client_key), "--known-hosts", str(Lab(name).known_hosts))
+    scaler.run("adopt", str(first.address), "--name", name, "--installer-inventory", str(inventory), *login)
     return scaler

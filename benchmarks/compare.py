@@ -23,16 +23,16 @@ if TYPE_CHECKING:
 _LAB = "bench"
 _CHANGES = ("add-node", "remove-node")
 _READING = ("--help", "inventory check", "runs list", "status", "add-node n2 --plan")
-_THIS, _OTHER = "this", "other"
+THIS, OTHER = "this", "other"
 
 
 def measure(recorder: Recorder, rounds: int, bed: Bed, checkout: Path, crowd: int) -> None:
     """Add and remove a second worker with each program, on a freshly installed host, beside ``crowd`` other Nodes."""
-    programs = {_THIS: bed.scaler, _OTHER: replace(bed.scaler, checkout=checkout)}
+    programs = {THIS: bed.scaler, OTHER: replace(bed.scaler, checkout=checkout)}
     staying, host = bed.workers
     # These joins fill the caches of both programs. This one's adds variables that an older one would refuse.
     variables = {}
-    for variant in (_OTHER, _THIS):
+    for variant in (OTHER, THIS):
         bed.standby()
         bed.use([staying])
         programs[variant].change("add-node", staying.name)
@@ -64,9 +64,9 @@ def _time_reading(program: Scaler, line: str) -> Sample:
 
 def summarize(results: Results, command: str) -> str:
     """Return the median seconds of both programs, and their ratio."""
-    this = median(results.values(command, _THIS))
-    other = median(results.values(command, _OTHER))
-    return f"{command}: {this:.2f} s here, {other:.2f} s with the other checkout: {this / other:.2f} times as long"
+    this = median(results.values(command, THIS))
+    other = median(results.values(command, OTHER))
+    return f"{command}: {this:.2f} s here, {other:.2f} s with the other program: {this / other:.2f} times as long"
 
 
 def main() -> None:

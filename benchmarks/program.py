@@ -44,6 +44,8 @@ class Scaler:
     variables: Mapping[str, str] = field(default_factory=dict)
     prefix: tuple[str, ...] = ()
     checkout: Path = ROOT
+    # An installed scaler, which runs in place of the checkout's.
+    program: Path | None = None
 
     @property
     def inventory(self) -> str:
@@ -62,8 +64,12 @@ class Scaler:
 
     def timed(self, *argv: str) -> tuple[Completed, Sample]:
         """Run a command, whatever it prints."""
-        env = {"PYTHONPATH": str(self.checkout), "SCALER_STATE_DIR": str(self.state), **self.variables}
-        command = [*self.prefix, sys.executable, "-c", _MAIN, *argv]
+        env = {"SCALER_STATE_DIR": str(self.state), **self.variables}
+        if self.program:
+            command = [*self.prefix, str(self.program), *argv]
+        else:
+            command = [*self.prefix, sys.executable, "-c", _MAIN, *argv]
+            env["PYTHONPATH"] = str(self.checkout)
         load, began = os.getloadavg()[0], time.monotonic()
         # The first lab of a machine may have to build Kubernetes.
         done = run(command, timeout=5400, check=False, env=env, cwd=self.checkout)
