@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import paramiko
 
+from scaler.clients.ssh import interpreters
 from scaler.clients.ssh.connections import SshConnections
 from scaler.clients.ssh.errors import AccessError, LoginError, LostError
 from scaler.clients.ssh.hops import with_real_login
@@ -24,16 +25,18 @@ from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.host import disk
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator, Sequence
+    from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from scaler.clients.meter import Meter
     from scaler.clients.ssh.stream import Stream
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Connection, Host
 
 BLOCK_BYTES = 1 << 18
 # How many connections one command tries while other threads take their sessions.
 _CONNECTIONS = 10
+# For each host; each takes one of the ten sessions that sshd allows on a connection by default.
+_IDLE_INTERPRETERS = 3
 # The timeout of a copy that sends or receives no data.
 _STREAM_SECONDS = 60.0
 
@@ -49,17 +52,70 @@ class SshResult(NamedTuple):
 class ParamikoSsh(SshConnections):
     """SSH by paramiko."""
 
+    def __init__(self, known_hosts: Path, listed: Mapping[str, Host] | None = None) -> None:
+        super().__init__(known_hosts, listed)
+        # A host has an entry once it has been read.
+        self._idle_interpreters: dict[tuple[str, Connection], list[interpreters.Interpreter]] = {}
+
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         """Run ``argv`` as root on ``host``; ``timeout`` is the maximum number of seconds without output, scaled.
 
         Raises LostError if the connection was lost after the command may have started: only repeat a command that can
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
         """
+        if isinstance(stdin, interpreters.ReadingProgram):
+            return self._read(host, argv, stdin, timeout)
+        return self._run_command(host, argv, stdin, timeout)
+
+    def _run_command(self, host: Host, argv: Sequence[str], stdin: str, timeout: float) -> SshResult:
         line, before = self._as_root(host, argv)
         with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, timeout)
             send_input(writer, before + stdin)
             return self._result(host, argv[0], reader, errors)
+
+    def _read(self, host: Host, argv: Sequence[str], program: interpreters.ReadingProgram, timeout: float) -> SshResult:
+        """Run ``program`` in an interpreter that stays; a command reads first, and reports why Python does not start."""
+        python, *arguments = argv
+        key = (host.name, host.connection)
+        idle = self._idle_interpreters.get(key)
+        if idle is not None:
+            with self._running(host, python, timeout):
+                if interpreter := self._take_interpreter(host, idle) or self._start_interpreter(host, timeout):
+                    result = SshResult(*interpreter.run(program, arguments, timeout))
+                    if len(idle) < _IDLE_INTERPRETERS:
+                        idle.append(interpreter)
+                    else:
+                        interpreter.close()
+                    return result
+        result = self._run_command(host, argv, program, timeout)
+        if idle is None and result.status == 0:
+            self._idle_interpreters.setdefault(key, [])
+        return result
+
+    def _take_interpreter(self, host: Host, idle: list[interpreters.Interpreter]) -> interpreters.Interpreter | None:
+        """Return one of ``idle`` that still runs; as before a command, a silent connection is replaced."""
+        try:
+            while True:
+                interpreter = idle.pop()
+                if interpreter.answers():
+                    return interpreter
+                interpreter.close()
+        except IndexError:
+            return None
+        except paramiko.SSHException, OSError, EOFError:
+            self._forget(host)
+            return None
+
+    def _start_interpreter(self, host: Host, timeout: float) -> interpreters.Interpreter | None:
+        argv, program = interpreters.command(host.connection.python)
+        line, before = self._as_root(host, argv)
+        writer, reader, _ = self._start(host, line, timeout)
+        interpreter = interpreters.Interpreter(writer, reader)
+        if interpreter.start(before + program):
+            return interpreter
+        interpreter.close()
+        return None
 
     def _as_root(self, host: Host, argv: Sequence[str]) -> tuple[str, str]:
         login = with_real_login(host)

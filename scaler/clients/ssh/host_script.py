@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.clients import host_sources, pinning
+from scaler.clients.ssh.interpreters import ReadingProgram
 from scaler.clients.timeouts import factor
 from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.host.distribution import parse_release
@@ -48,7 +49,8 @@ class ErrorReport(Value):
 def _program(package: str, function: str, request: Mapping[str, object], verdicts: Mapping[str, object]) -> str:
     module = function.rpartition(".")[0]
     loader = host_sources.loader(f"scaler.host.{package}.{module}", factor())
-    return f"REQUEST = {json.dumps(request)!a}\nVERDICTS = {verdicts!a}\n{loader}{_CALL}"
+    text = f"REQUEST = {json.dumps(request)!a}\nVERDICTS = {verdicts!a}\n{loader}{_CALL}"
+    return ReadingProgram(text, loader) if package == "read" else text
 
 
 def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
