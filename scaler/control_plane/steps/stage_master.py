@@ -185,7 +185,7 @@ def _why_unreachable(context: StepContext, source: Host, target: Host, ports: Se
 
     # The target listens for LISTEN_SECONDS, so each of etcd's two ports gets half of that time.
     for port in ports:
-        if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.5):
+        if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.1):
             return f"port {port}: {why}; waited {limit_text(LISTEN_SECONDS / 2)}"
     return ""
 

@@ -6,11 +6,13 @@ while it harms no client, and while everything can still be undone.
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from scaler.clients.kube import resources
 from scaler.clients.probes import running
 from scaler.clients.ssh import host_script, https, is_unanswered, on_each
+from scaler.control_plane.etcd.watch import extending_stable_period
 from scaler.control_plane.load_balancers.steps.backends import ca_of, serving_balancers
 from scaler.control_plane.steps import abilities, inherited
 from scaler.control_plane.steps.api_servers import client_for, must_be_ready
@@ -69,8 +71,10 @@ class ApiserverValidated(Step):
         prepared_hosts = hosts_except(hosts, failures)
         # Each API server gets the client URLs of the etcd members on the other hosts.
         etcd_servers = {host.name: other_member_urls(context, host) for host in prepared_hosts}
-        failures |= install_hosts(context, prepared_hosts, [APISERVER], etcd_servers=etcd_servers)
-        return failures | failures_on(hosts_except(hosts, failures), test)
+        # With stacked etcd, the new members are added next.
+        with extending_stable_period(context) if context.has_stacked_etcd else nullcontext():
+            failures |= install_hosts(context, prepared_hosts, [APISERVER], etcd_servers=etcd_servers)
+            return failures | failures_on(hosts_except(hosts, failures), test)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop and disable the API server."""
