@@ -32,10 +32,11 @@ def _respond(response: bytes) -> None:
     sys.stdout.buffer.flush()
 
 
-def _run(program: str, arguments: List[str], preload: str) -> bytes:
+def _run(program: str, arguments: List[str], preload: int) -> bytes:
+    """Run ``program`` in a fork; its first ``preload`` characters, which load modules, also run in this process."""
     # The program meets the same error, and reports it.
     with contextlib.suppress(Exception):
-        exec(preload, {"compile": _compile})  # noqa: S102 - scaler's own code
+        exec(program[:preload], {"compile": _compile})  # noqa: S102 - scaler's own code
     out, out_writer = os.pipe()
     err, err_writer = os.pipe()
     child = os.fork()

@@ -75,7 +75,10 @@ class ParamikoSsh(SshConnections):
             return self._result(host, argv[0], reader, errors)
 
     def _read(self, host: Host, argv: Sequence[str], program: interpreters.ReadingProgram, timeout: float) -> SshResult:
-        """Run ``program`` in an interpreter that stays; a command reads first, and reports why Python does not start."""
+        """Run ``program`` in an interpreter that stays.
+
+        The first read of a host is an ordinary command, and so is one for which no interpreter starts: it says why.
+        """
         python, *arguments = argv
         key = (host.name, host.connection)
         idle = self._idle_interpreters.get(key)

@@ -63,7 +63,7 @@ class Interpreter:
 
     def run(self, program: ReadingProgram, arguments: Sequence[str], timeout: float) -> tuple[int, str, str]:
         """Return the exit status, the standard output and the standard error of ``program``."""
-        preload = "" if program.loader in self._loaders else program.loader
+        preload = 0 if program.loader in self._loaders else program.index(program.loader) + len(program.loader)
         self._loaders.add(program.loader)
         self._channel.settimeout(scaled(timeout))
         self._send(json.dumps({"program": program, "arguments": arguments, "preload": preload}) + "\n")
