@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import shlex
-import shutil
 import tempfile
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
@@ -29,7 +28,6 @@ from scaler.engine.lease import StalePlanError
 from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
-from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.inventory import api_endpoint, sources
 from scaler.inventory import reading as inventory_reading
@@ -78,7 +76,7 @@ class Session(Runner):
     # What the nodes have shown of the variables that the inventory does not set.
     node_reading: NodeReading = field(default_factory=NodeReading)
     # Returns the obstacles that a command has on an adopted cluster now.
-    current_refusal: Callable[..., str | None] | None = field(default=None, init=False)
+    current_obstacles: Callable[..., Sequence[Finding] | None] | None = field(default=None, init=False)
     _allows_preparation: bool = field(default=False, init=False)
     may_move_aside: bool = field(default=False, init=False)
 
@@ -140,9 +138,9 @@ class Session(Runner):
             message = f"the API does not answer at {failed}; using {server}"
             self.warnings += (Finding.action("endpoint-down", message, fix="see scaler status"),)
 
-    def recheck_refusals_with(self, current_refusal: Callable[..., str | None]) -> None:
-        """Let the commands in ``refused_commands`` call ``current_refusal``, in place of trusting the inventory."""
-        self.current_refusal = current_refusal
+    def recheck_refusals_with(self, current_obstacles: Callable[..., Sequence[Finding] | None]) -> None:
+        """Let the commands in ``refused_commands`` call ``current_obstacles``, in place of trusting the inventory."""
+        self.current_obstacles = current_obstacles
 
     def allow_preparation(self) -> None:
         """Let scaler turn swap off and install packages on new hosts, as with --prepare."""
@@ -299,13 +297,6 @@ def _must_have_drivers(cluster: Cluster) -> None:
     """Raise an error if the inventory names a CNI or a load balancer for which scaler has no driver."""
     cni.driver_for(cluster.settings.cni)
     load_balancers.driver_for(cluster.settings.loadbalancer)
-
-
-def kubectl_of(cluster: Cluster) -> Path:
-    """Return the verified kubectl of the cluster's own version; if that is not on this machine, one on the PATH."""
-    store = store_of(cluster)
-    binary = kubectl_binary(cluster.settings)
-    return Path(store.here(binary) or shutil.which("kubectl") or store.path(binary))
 
 
 def store_of(cluster: Cluster) -> Store:

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from scaler.clients.etcd import EtcdError, SilentError
+from scaler.clients.local.files import sha256
 from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, MemberStatus, SnapshotStatus
 from scaler.model.quorum import quorum
 
@@ -166,6 +167,10 @@ class FakeEtcd:
         self.all.remove(self._found(member))
         self._answer()
 
+    def set_peer_url(self, member: Member, peer_url: str) -> None:
+        self._change()
+        self._found(member).url = peer_url
+
     def listed_by(self, member: Member) -> tuple[Member, ...]:
         found = next((m for m in self.all if m.id == member.id and m.runs), None)
         if found is None:
@@ -224,6 +229,10 @@ class FakeEtcd:
         self.left_out -= {host.name for host in hosts}
         return self
 
+    def through(self, client: object) -> FakeEtcd:
+        del client
+        return self
+
     def without(self, hosts: Iterable[Host]) -> FakeEtcd:
         self.left_out |= {host.name for host in hosts}
         return self
@@ -232,7 +241,7 @@ class FakeEtcd:
         progress("saving the snapshot")
         target.write_bytes(b"snapshot")
         self.snapshots.append(target)
-        return SnapshotStatus(hash=1, revision=self.revision)
+        return SnapshotStatus(hash=1, revision=self.revision, sha256=sha256(target))
 
     def _found(self, member: Member) -> FakeMember:
         found = next((m for m in self.all if m.id == member.id), None)

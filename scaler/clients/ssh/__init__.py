@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Protocol, TypeGuard
 
 from scaler.clients.clock import retry
 from scaler.clients.parallel import run_each
-from scaler.clients.ssh.commands import BLOCK_BYTES, ParamikoSsh, SshResult
 from scaler.clients.ssh.errors import (
     AccessError,
     ForwardingProhibitedError,
@@ -21,10 +20,11 @@ from scaler.clients.ssh.errors import (
     TargetUnreachableError,
 )
 from scaler.clients.ssh.hops import SSH_PORT
-from scaler.clients.ssh.login import CONNECT_TIMEOUT, fingerprint, host_key
-from scaler.clients.ssh.transport import BUSY_TIMEOUT
 from scaler.clients.timeouts import Exact
 from scaler.errors import ScalerError, UnreachableError
+lazy from scaler.clients.ssh.commands import BLOCK_BYTES, ParamikoSsh, SshResult
+lazy from scaler.clients.ssh.login import CONNECT_TIMEOUT, fingerprint, host_key
+lazy from scaler.clients.ssh.transport import BUSY_TIMEOUT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Sequence
@@ -85,6 +85,9 @@ class SshFiles(Ssh, Protocol):
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically, if it has ``sha256``."""
 
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+        """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256."""
+
 
 class BlockSsh(Protocol):
     """SSH for data that does not fit in memory."""
@@ -129,6 +132,10 @@ class RetryingSsh:
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
         self._ssh.fetch(host, path, target, meter, sha256=sha256)
+
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+        """Copy a snapshot of etcd to this machine, without a retry; return its SHA-256."""
+        return self._ssh.fetch_snapshot(host, path, target, meter)
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""
