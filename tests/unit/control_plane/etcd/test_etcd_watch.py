@@ -44,7 +44,7 @@ class Pauses(Event):
 
 
 def seconds_of_next_wait(
-    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, events: dict[int, Callable[[], object]]
+    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, events: dict[int, Callable[[], None]]
 ) -> float:
     """Let the test start take TEST_SECONDS, with ``events`` at their seconds; return the time of the wait after it."""
     pauses, clock = Pauses(), plane.context.clock
