@@ -53,13 +53,13 @@ class Interpreter:
         while line := self._reader.readline():
             if line.endswith(f"{BEGIN}\n".encode()):
                 break
-        return self._reader.readline() == b"\n"
+        return bytes(self._reader.readline()) == b"\n"
 
     def answers(self) -> bool:
         """Return whether it still runs; raises TimeoutError if its host is silent for as long as a login may take."""
         self._channel.settimeout(scaled(login.CONNECT_TIMEOUT))
         self._send("\n")
-        return self._reader.readline() == b"\n"
+        return bytes(self._reader.readline()) == b"\n"
 
     def run(self, program: ReadingProgram, arguments: Sequence[str], timeout: float) -> tuple[int, str, str]:
         """Return the exit status, the standard output and the standard error of ``program``."""
