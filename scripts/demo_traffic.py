@@ -6,8 +6,9 @@ import subprocess
 import sys
 from types import SimpleNamespace
 
+from scaler.access.kubectl import binary_of
 from scaler.lab import lab
-from scaler.session.session import kubectl_of, read_cluster
+from scaler.session.session import read_cluster
 from tests.lab.site import applications, running_site
 from tests.lab.site.balancers import HAPROXY, INGRESS
 
@@ -17,7 +18,7 @@ def main(name: str, *command: str) -> int:
     known = read_cluster(name)
     cluster = SimpleNamespace(
         hosts={host.name: host for host in lab.find_hosts(name)},
-        kubectl_command=(str(kubectl_of(known)), f"--kubeconfig={known.settings.admin_kubeconfig}"),
+        kubectl_command=(str(binary_of(known)), f"--kubeconfig={known.settings.admin_kubeconfig}"),
     )
     balancer = HAPROXY._replace(sections=(INGRESS,))
     with running_site(cluster, balancer, only=applications.ingress()) as site, site.traffic() as traffic:

@@ -16,12 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.access.kubectl import binary_of
 from scaler.clients.kube import WITHOUT_PROXY
 from scaler.clients.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import within
-from scaler.session.session import kubectl_of, read_cluster
+from scaler.session.session import read_cluster
 from tests.components import with_versions
 from tests.lab.judge import is_ready
 from tests.pythons import OLDEST_PYTHON
@@ -180,7 +181,7 @@ class Cluster:
     @cached_property
     def kubectl_command(self) -> tuple[str, str]:
         known = read_cluster(self.where.name)
-        return str(kubectl_of(known)), f"--kubeconfig={known.settings.admin_kubeconfig}"
+        return str(binary_of(known)), f"--kubeconfig={known.settings.admin_kubeconfig}"
 
     def nodes(self) -> dict[str, Any]:
         """Return the Nodes by name."""

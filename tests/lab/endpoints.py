@@ -14,13 +14,14 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from scaler.access.kubectl import binary_of
 from scaler.clients.kube import WITHOUT_PROXY, Kube, resources
 from scaler.clients.local.process import run
 from scaler.errors import ScalerError
 from scaler.lab import images, lab
 from scaler.lab.tools import within
 from scaler.pki.certificates import alternative_names
-from scaler.session.session import kubectl_of, read_cluster
+from scaler.session.session import read_cluster
 from tests.lab.conftest import SCALER, keep_labs, running_cluster
 from tests.lab.foreign import FILES, Files
 
@@ -82,7 +83,7 @@ class MovingCluster:
 
     @cached_property
     def kubectl_command(self) -> tuple[str, str]:
-        return str(kubectl_of(read_cluster(str(self.inventory)))), f"--kubeconfig={self.inventory}/admin.kubeconfig"
+        return str(binary_of(read_cluster(str(self.inventory)))), f"--kubeconfig={self.inventory}/admin.kubeconfig"
 
     def files(self, *names: str) -> Files:
         """Return the files of the hosts ``names``, and under "" the files of the inventory."""

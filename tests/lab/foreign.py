@@ -8,11 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.access.kubectl import binary_of
 from scaler.clients.local.process import Completed, run
 from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SERVICE_NETWORK
-from scaler.session.session import kubectl_of, read_cluster
+from scaler.session.session import read_cluster
 from tests.components import with_versions
 from tests.interface.shape import assert_keeps
 from tests.lab.conftest import SCALER, keep_labs
@@ -87,7 +88,7 @@ class Foreign(NamedTuple):
     @property
     def kubectl_command(self) -> tuple[str, str]:
         inventory = self.home / "prod"
-        return str(kubectl_of(read_cluster(str(inventory)))), f"--kubeconfig={inventory}/admin.kubeconfig"
+        return str(binary_of(read_cluster(str(inventory)))), f"--kubeconfig={inventory}/admin.kubeconfig"
 
     def start_pod_and_resolve(self, node: str) -> list[str]:
         """Start a pod with the name of its node, and resolve a Service's name in it; return the pod's addresses."""

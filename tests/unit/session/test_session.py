@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
+from scaler.access.kubectl import binary_of
 from scaler.cli.main import app
 from scaler.clients.local.files import sha256
 from scaler.errors import InputError
 from scaler.session import session as sessions
-from scaler.session.session import kubectl_of
 from tests.unit import examples
 from tests.unit.examples import KUBECONFIG
 
@@ -43,6 +43,7 @@ def known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setattr(sessions, "read_cluster", lambda _: cluster)
+    monkeypatch.setattr("scaler.access.kubectl.read_without_drivers", lambda _: cluster)
 
     def no_connection(*_: object, **__: object) -> None:
         pytest.fail("a host was contacted")
@@ -53,10 +54,10 @@ def known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
 
 def test_takes_kubectl_from_the_path_or_else_only_a_verified_one(known: Cluster) -> None:
-    assert kubectl_of(known) == known.directory / "bin" / "kubectl"
+    assert binary_of(known) == known.directory / "bin" / "kubectl"
     (known.directory / "bin" / "kubectl").unlink()
     with pytest.raises(InputError, match=r"binaries\.sha256: .*No such") as refused:
-        kubectl_of(known)
+        binary_of(known)
     assert refused.value.hint.endswith(f"scaler inventory digests --cluster {known.directory}")
 
 
