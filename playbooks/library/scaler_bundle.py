@@ -24,10 +24,11 @@ options:
           that long at most: one that is at it then goes on by itself. With {may_fail} a failed start is no error.
           A {foreign} unit is neither stopped nor disabled with absent, only restarted if it runs',
           type: list, elements: dict, default: []}
-  users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
+  users: {description: 'System users to create first ({name, home}), and the {groups} that they join', type: list,
+          elements: dict, default: []}
   groups: {description: System groups to create first, type: list, elements: str, default: []}
-  owners: {description: 'For new directories that do not belong to root, {owner, group} by path', type: dict,
-           default: {}}
+  owners: {description: 'The {owner, group, mode} of directories, by path. An existing one gets them only if they are
+           not root:root, and gets its own back with absent', type: dict, default: {}}
   payload: {description: Archive on the host with what was missing, type: str}
   sent: {description: 'Directory that may have binaries that were sent ahead; they are used, and removed', type: str}
   receipt: {description: Where the receipt is kept, type: str, default: /var/lib/scaler/receipt.json}
@@ -90,7 +91,7 @@ import sys
 from pathlib import Path
 from typing import Any, Collection, Dict, List, Optional, Tuple
 
-from scaler_directories import empty, restore_owners, state_of
+from scaler_directories import empty, owners_of, restore_owners, state_of
 from scaler_edits import Written, is_text
 from scaler_files import diff, differs, with_manual_edits
 from scaler_kernel import record_kernel, restore_kernel
@@ -198,13 +199,15 @@ class Bundle(Staging):
                 self.refuse_dangling_link(Path(directory))
             # Read the state now. Later the directories have files of the units.
             before = {} if self.receipt.exists() else self.read_host_state()
+            taken = self.directories_of_accounts()
             self.record_intent(changed)
             self.create_accounts()
             answer["payload_bytes"] = self.stage(changed, installed)
             self.validate(changed)
             self.make_empty_directories()
             self.keep_copies(changed, written)
-            self.update_receipt(changed, before)
+            self.update_receipt(changed, before, taken)
+            self.grant_access(taken)
         if begins_join:
             joining.begin(str(self.receipt.parent))
         previous = PreviousFiles(services, changed, str(self.receipt.parent))
@@ -267,13 +270,19 @@ class Bundle(Staging):
             state["kernel"] = record_kernel(base64.b64decode(each).decode(errors="replace") for each in contents)
         return state
 
-    def update_receipt(self, changed: List[Dict[str, Any]], before: Dict[str, Any]) -> None:
+    def update_receipt(self, changed: List[Dict[str, Any]], before: Dict[str, Any], taken: List[str]) -> None:
         """Record the host's previous state and the bundle's claim in the receipt, before any file is replaced."""
         receipt = read_receipt(self.receipt) or {"files": {}, "units": [], "directories": [], "before": before}
         receipt["directories"] += self.new_directories
         receipt["users"] = [*receipt.get("users", ()), *self.new_users]
         if self.new_groups:
             receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
+        if taken:
+            # The first record of a directory has the host's own owner.
+            receipt["owners"] = {**owners_of(map(os.path.realpath, taken)), **receipt.get("owners", {})}
+        memberships = self.missing_memberships()
+        if memberships:
+            receipt["memberships"] = [*receipt.get("memberships", ()), *memberships]
         record_files(receipt, changed, self.kept)
         record_units(receipt, self.units)
         # Only a rollback of the run that installed the bundle may remove it.
@@ -360,11 +369,13 @@ class Bundle(Staging):
         for directory in filled:
             if directory not in self.module.params["keep"]:
                 self.wipe(directory, before)
-        restore_owners(before["paths"])
+        restore_owners({**receipt.get("owners", {}), **before["paths"]})
         restore_files(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")
         systemctl("reset-failed", *units)
         self.faults += start_again(own_units, foreign)
+        for user, group in receipt.get("memberships", ()):
+            run(["gpasswd", "--delete", user, group])
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         # Without the receipt, nothing could remove what a power cut brings back.
         disk.flush_file_systems([*filled, *map(os.path.dirname, (*filled, *files))])

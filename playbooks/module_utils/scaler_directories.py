@@ -4,20 +4,24 @@ import contextlib
 import os
 import stat
 from pathlib import Path
-from typing import Any, Collection, Dict, List
+from typing import Any, Collection, Dict, Iterable, List
 
 from scaler_pods import mounts_below
+
+
+def owners_of(paths: Iterable[str]) -> Dict[str, List[int]]:
+    """Return the mode, the UID and the GID of each of ``paths``."""
+    found = {path: os.lstat(path) for path in paths}
+    return {path: [each.st_mode, each.st_uid, each.st_gid] for path, each in found.items()}
 
 
 def state_of(directories: List[str]) -> Dict[str, Any]:
     """Return mode and owner of each path in ``directories``, and the mount points below them."""
     tops = [Path(directory).resolve() for directory in directories if Path(directory).is_dir()]
-    paths = {}
+    paths: Dict[str, List[int]] = {}
     for top in tops:
         below = [os.path.join(place, name) for place, names, files in os.walk(top) for name in (*names, *files)]
-        for path in (str(top), *below):
-            found = os.lstat(path)
-            paths[path] = [found.st_mode, found.st_uid, found.st_gid]
+        paths.update(owners_of((str(top), *below)))
     return {"paths": paths, "mounts": [mount for top in tops for mount in mounts_below(top)]}
 
 

@@ -121,8 +121,34 @@ class Staging:
                 if done.returncode != 0:
                     self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
         if self.new_users or self.new_groups:
-            for path in ("/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow", "/etc"):
-                disk.flush(path)
+            _flush_accounts()
+
+    def directories_of_accounts(self) -> List[str]:
+        """Return the existing directories that are to belong to another account than root, such as mount points."""
+        owners = self.module.params["owners"]
+        return [
+            path for path, each in owners.items() if os.path.isdir(path) and {each["owner"], each["group"]} != {"root"}
+        ]
+
+    def missing_memberships(self) -> List[Tuple[str, str]]:
+        """Return each user with a group that it has yet to join."""
+        missing = []
+        for user in self.module.params["users"]:
+            for group in user.get("groups", ()):
+                present = os.getgrouplist(user["name"], pwd.getpwnam(user["name"]).pw_gid)
+                if grp.getgrnam(group).gr_gid not in present:
+                    missing.append((user["name"], group))
+        return missing
+
+    def grant_access(self, directories: List[str]) -> None:
+        """Hand over existing ``directories``, and add users to their groups; the receipt must have both."""
+        for directory in directories:
+            self.set_owner(directory)
+        for user, group in self.missing_memberships():
+            done = run(["gpasswd", "--add", user, group])
+            if done.returncode != 0:
+                self.fail(f"user {user} cannot join the group {group}: {done.stderr.strip()}")
+            _flush_accounts()
 
     def stage(self, changed: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
@@ -226,8 +252,17 @@ class Staging:
             disk.make_directories(directory, 0o755)
             self.new_directories.append(str(directory))
             if str(directory) in self.module.params["owners"]:
-                os.chown(str(directory), *self.owner_of(self.module.params["owners"][str(directory)]))
-                disk.flush(directory)
+                self.set_owner(str(directory))
+
+    def set_owner(self, directory: str) -> None:
+        """Give ``directory`` the owner, and the mode if any, that it has in ``owners``."""
+        wanted = self.module.params["owners"][directory]
+        os.chown(directory, *self.owner_of(wanted))
+        if directory in map(os.path.normpath, self.module.params["private_directories"]):
+            os.chmod(directory, 0o700)
+        elif "mode" in wanted:
+            os.chmod(directory, int(wanted["mode"], 8))
+        disk.flush(directory)
 
     def refuse_dangling_link(self, path: Path) -> None:
         """Fail if ``path`` is a dangling symlink."""
@@ -243,6 +278,11 @@ class Staging:
             self.staged.pop(file["dest"]).rename()
         for directory in {target_of(file).parent for file in changed}:
             disk.flush(directory)
+
+
+def _flush_accounts() -> None:
+    for path in ("/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow", "/etc"):
+        disk.flush(path)
 
 
 def _exists(look_up: Callable[[str], object], account: str) -> bool:

@@ -7,7 +7,7 @@ import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.adopt import hosts
-from scaler.adopt.variables import node_local_server
+from scaler.adopt.variables import api_server_port, node_local_server
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
@@ -93,7 +93,8 @@ def _warning(balancer: NamedBalancer, error: ScalerError) -> Finding:
 
 def _must_serve(ssh: Ssh, host: Host, snapshot: ClusterReading, balancer: NamedBalancer) -> None:
     """Raise InputError unless ``host`` has a load balancer of the API."""
-    running = in_place.find(ssh, host, {master.name: master.address for master in snapshot.masters})
+    masters = {master.name: master.address for master in snapshot.masters}
+    running = in_place.find(ssh, host, masters, api_server_port(snapshot.masters[0]))
     if not running:
         option = "" if balancer.listed_in else "--loadbalancer "
         raise InputError(f"{option}{host.address}: no load balancer there names a master")

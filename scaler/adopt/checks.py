@@ -64,7 +64,7 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     new_node = ("add-node", *(NEW_MASTER if settings.masters_are_nodes else ()))
     yield _Check(["kubectl"], _check_kubectl)
     yield _Check(["add-node"], lambda _: session.installer.workers.usable_model())
-    yield _Check(["add-node"], _check_signing)
+    yield _Check(new_node, _check_signing)
     yield _Check(new_node, _check_network)
     for of_model in (_check_pod_files, _check_pod_cidrs, _check_routes):
         yield _Check(new_node, partial(of_model, workers=workers))
@@ -140,9 +140,9 @@ def _check_balancers(session: Session) -> None:
     first = map(load_balancers.host_of, load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)[:1])
     known = {alias: host.address for host in cluster.masters for alias in host.aliases}
     for host in {each.name: each for each in (*first, *cluster.loadbalancers)}.values():
-        for program, path in in_place.find(session.ssh, host, known):
+        for program, path in in_place.find(session.ssh, host, known, cluster.settings.api_server_port):
             program.must_be_reloadable(host)
-            backend_lines.with_backends(program.files[path], program.with_names(known), {})
+            backend_lines.with_backends(program.files[path], program.with_names(known), {}, port=program.port)
 
 
 def _check_etcd_version(session: Session) -> None:

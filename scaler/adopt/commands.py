@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.adopt.installer import recognise
 from scaler.adopt.kubeconfigs import lacks_address, server_name
-from scaler.adopt.variables import API_PORT, api_server_port, has_plain_etcd, node_local_server
+from scaler.adopt.variables import has_plain_etcd, node_local_server
 from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
@@ -127,7 +127,7 @@ def _restore_obstacles(snapshot: ClusterReading) -> list[Finding]:
 
 
 def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Finding]) -> Iterator[Finding]:
-    installer, first = recognise(snapshot), snapshot.masters[0]
+    installer = recognise(snapshot)
     if installer and installer.control_plane:
         yield Finding.action("control-plane-of-installer", installer.control_plane, fix="")
     elif any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
@@ -137,9 +137,6 @@ def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Finding]
             fix=USE_INSTALLER,
         )
     else:
-        if (port := api_server_port(first)) != API_PORT:
-            message = f"the API server on {first.name} listens on port {port}, not {API_PORT}"
-            yield Finding.action("api-port-unusual", message, fix=USE_INSTALLER)
         yield from others
 
 
@@ -174,6 +171,11 @@ def _template_obstacles(snapshot: ClusterReading) -> Iterator[Finding]:
             message = f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
             yield Finding.action("no-bootstrap-tokens", message, fix=f"set that flag on each master, or {remedy}")
             break
+    for master in snapshot.masters:
+        commands = {unit.component: unit.argv for unit in master.set_up.units}
+        if reason := node_signer.MasterSigning(master.name, commands, master.facts.certificates).obstacle():
+            yield Finding.action("no-node-signer", reason, fix=node_signer.REMEDY)
+            break
     if not snapshot.api.daemonsets:
         yield Finding.action(
             "no-network-daemonset",
@@ -191,9 +193,6 @@ def _join_obstacles(snapshot: ClusterReading) -> list[Finding]:
 def _master_obstacles(master: HostReading) -> Iterator[Finding]:
     if lacks_address(master):
         yield _address_obstacle(master)
-    commands = {unit.component: unit.argv for unit in master.set_up.units}
-    if reason := node_signer.MasterSigning(master.name, commands, master.facts.certificates).obstacle():
-        yield Finding.action("no-node-signer", reason, fix=node_signer.REMEDY)
 
 
 def _name_obstacles(snapshot: ClusterReading) -> Iterator[Finding]:

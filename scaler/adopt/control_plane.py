@@ -60,7 +60,8 @@ def inspect(
     hosts = {host.name: host_of(host.name, host.address) for host in snapshot.hosts} | {
         host.name: host for host in named
     }
-    results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
+    port = api_server_port(snapshot.masters[0])
+    results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters, port))
     files = {name: found[0][1] for name, found in results.items() if found and not isinstance(found, ScalerError)}
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
     nodes = [host for host in snapshot.hosts if (unit := host.unit("kubelet")) and unit.api]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.errors import PreflightError
-from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.endpoints import API_SERVER_PORT, is_loopback, join_host_port
 from scaler.model.inventory import NODE_MASKS
 from scaler.model.names import is_address
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 _Network = IPv4Network | IPv6Network
-API_PORT = 6443
 DNS_PORT = 53
 # The API server's own default.
 DEFAULT_SERVICES = "10.0.0.0/24"
@@ -75,7 +74,7 @@ def api_server_port(master: HostReading) -> int:
     """Return the port of the API server on ``master``."""
     server = master.running("kube-apiserver")
     port = server.flag("secure-port") if server else None
-    return int(port.value) if port and port.value.isdigit() else API_PORT
+    return int(port.value) if port and port.value.isdigit() else API_SERVER_PORT
 
 
 def node_local_server(snapshot: ClusterReading, host: HostReading) -> tuple[str, int] | None:
@@ -95,7 +94,7 @@ def node_local_server(snapshot: ClusterReading, host: HostReading) -> tuple[str,
 
 
 def _port(master: HostReading) -> Iterator[Variable]:
-    if (port := api_server_port(master)) != API_PORT:
+    if (port := api_server_port(master)) != API_SERVER_PORT:
         source = f"--secure-port of the running kube-apiserver on {master.name}"
         yield Variable(name="api_server_port", value=port, source=source)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from statistics import mode
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.adopt.variables import api_server_port
 from scaler.clients.parallel import run_each
 from scaler.errors import PreflightError, ScalerError
 from scaler.install.reference import pod_files, route_unit, worker
@@ -102,4 +103,5 @@ def control_plane(snapshot: ClusterReading) -> ControlPlane:
     """Return what the masters do for a new node."""
     running = [filter(None, map(master.running, CONTROL_PLANE)) for master in snapshot.masters]
     flags = [{flag.name: flag.value for component in each for flag in component.flags} for each in running]
-    return from_flags(flags, network_daemonset=snapshot.api.network_daemonset)
+    port = api_server_port(snapshot.masters[0])
+    return from_flags(flags, network_daemonset=snapshot.api.network_daemonset, api_port=port)

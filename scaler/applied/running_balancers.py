@@ -103,9 +103,9 @@ class BalancerFinder:
         for host in self._hosts.values():
             address_by_alias |= dict.fromkeys(host.aliases, host.address)
         masters = {master.address for master in cluster.masters}
-        stale = []
+        stale, port = [], cluster.settings.api_server_port
         for name, text in self._balancer_files.items():
-            backends = set(backend_lines.backends(text, address_by_alias, edited_files.SECTION))
+            backends = set(backend_lines.backends(text, address_by_alias, edited_files.SECTION, port=port))
             if backends.intersection(address_by_alias) != masters:
                 stale.append(name)
         return stale
@@ -115,7 +115,8 @@ class BalancerFinder:
         settings = self._listed.settings
         if facts.installed:
             return True
-        has_backends = bool(backend_lines.hosts(facts.files.get(load_balancers.own_program(settings), "")))
+        text = facts.files.get(load_balancers.own_program(settings), "")
+        has_backends = bool(backend_lines.hosts(text, settings.api_server_port))
         return settings.adopted and (has_backends or settings.api_port in facts.ports)
 
     def _serves_endpoint(self, host: Host, facts: BalancerFacts) -> bool:

@@ -17,7 +17,6 @@ from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
 from scaler.model.plans.endpoint import EndpointMove, redundant_endpoint_hint
 from scaler.model.plans.plan import Plan
-from scaler.network.load_balancers import API_SERVER_PORT
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -102,7 +101,7 @@ def _servers(cluster: Cluster) -> dict[Setting, str]:
 
 
 def _nodes_use_endpoint(cluster: Cluster) -> bool:
-    return not cluster.settings.balancer_on_each_node or cluster.settings.api_port != API_SERVER_PORT
+    return not cluster.settings.balancer_on_each_node or cluster.settings.api_port != cluster.settings.api_server_port
 
 
 def for_clients(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> Cluster:

@@ -134,9 +134,10 @@ def _settings(text: str, kind: MemberLines) -> Counter[str]:
 def _with_backends(edited: str, last: str, new: str) -> str | None:
     wanted = backend_lines.addresses_by_name(new)
     known = backend_lines.addresses_by_name(last) | wanted
-    if not backend_lines.backends(edited, known, SECTION):
+    port = backend_lines.rendered_port(new)
+    if not backend_lines.backends(edited, known, SECTION, port=port):
         return None
-    return backend_lines.with_backends(edited, known, wanted, section=SECTION)
+    return backend_lines.with_backends(edited, known, wanted, section=SECTION, port=port)
 
 
 def _with_etcd_servers(edited: str, _last: str, new: str) -> str:

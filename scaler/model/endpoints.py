@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+# The default of kube-apiserver; api_server_port has the port of a cluster.
+API_SERVER_PORT = 6443
+
 
 def join_host_port(host: str, port: int | str) -> str:
     """Return HOST:PORT, with an IPv6 address in brackets."""

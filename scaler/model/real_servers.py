@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 ASIDE = "# set aside by scaler: "
 _VIRTUAL_SERVER = re.compile(r"(?m)^\s*virtual_server\s+(\S+)")
-_REAL_SERVER = re.compile(r"\breal_server\s+([\w.:-]+)\s+6443\b")
+_REAL_SERVER = re.compile(r"\breal_server\s+([\w.:-]+)\s+(\d+)\b")
 _COMMENT = re.compile(r"(^|\s)[#!].*")
 _DIRECT_RETURN = re.compile(r"\b(lb_kind|lvs_method)\s+(DR|TUN)\b")
 
@@ -33,15 +33,15 @@ def is_keepalived(text: str) -> bool:
     return bool(_VIRTUAL_SERVER.search(text))
 
 
-def parse(text: str) -> Iterator[RealServer]:
-    """Yield each API server; raises PreflightError for a block that shares a line with other statements."""
+def parse(text: str, port: int) -> Iterator[RealServer]:
+    """Yield each server at ``port``; raises PreflightError for a block that shares a line with other statements."""
     written = text.split("\n")
     lines = [_COMMENT.sub("", line.removeprefix(ASIDE)).strip() for line in written]
     vip, section = "", 0
     for start, line in enumerate(lines):
         if virtual := _VIRTUAL_SERVER.match(line):
             vip, section = virtual[1], start
-        if server := _REAL_SERVER.search(line):
+        if server := next((each for each in _REAL_SERVER.finditer(line) if each[2] == str(port)), None):
             end = _end_of_block(lines, start) if server.start() == 0 else None
             if end is None:
                 raise PreflightError(
@@ -65,35 +65,37 @@ def _end_of_block(lines: list[str], start: int) -> int | None:
     return None
 
 
-def _sections(text: str, known: Mapping[str, str]) -> list[list[RealServer]]:
+def _sections(text: str, known: Mapping[str, str], port: int) -> list[list[RealServer]]:
     """Return the servers of each virtual server that has one of the ``known`` hosts."""
     sections: dict[int, list[RealServer]] = {}
-    for server in parse(text):
+    for server in parse(text, port):
         sections.setdefault(server.section, []).append(server)
     return [servers for servers in sections.values() if any(each.address in known.values() for each in servers)]
 
 
-def backends(text: str, known: Mapping[str, str]) -> list[str]:
+def backends(text: str, known: Mapping[str, str], port: int) -> list[str]:
     """Return the active API servers of this cluster."""
     return list(
-        dict.fromkeys(each.address for servers in _sections(text, known) for each in servers if not each.is_aside)
+        dict.fromkeys(each.address for servers in _sections(text, known, port) for each in servers if not each.is_aside)
     )
 
 
-def vips_on_servers(text: str, known: Mapping[str, str]) -> set[str]:
+def vips_on_servers(text: str, known: Mapping[str, str], port: int) -> set[str]:
     """Return the addresses that each API server must have itself, since it answers clients directly."""
     lines, vips = text.split("\n"), set()
-    for servers in _sections(text, known):
+    for servers in _sections(text, known, port):
         section = (_COMMENT.sub("", line) for line in lines[servers[0].section : servers[-1].end])
         if any(map(_DIRECT_RETURN.search, section)):
             vips.add(servers[0].vip)
     return vips
 
 
-def with_backends(text: str, known: Mapping[str, str], wanted: Collection[str], aside: Collection[str]) -> str:
+def with_backends(
+    text: str, known: Mapping[str, str], wanted: Collection[str], aside: Collection[str], port: int
+) -> str:
     """Return ``text`` with exactly the addresses ``wanted``; those in ``aside`` are commented out."""
     lines = text.split("\n")
-    for servers in reversed(_sections(text, known)):
+    for servers in reversed(_sections(text, known, port)):
         blocks = [[line.removeprefix(ASIDE) for line in lines[each.start : each.end]] for each in servers]
         old_address = re.compile(rf"(?<![\w.:]){re.escape(servers[0].address)}(?![\w.])")
         present = {*(each.address for each in servers), *aside}

@@ -15,6 +15,7 @@ from pydantic import AfterValidator, Field
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.model import backend_lines
 from scaler.model.base import Value
+from scaler.model.endpoints import API_SERVER_PORT
 from scaler.model.state import Taint
 
 if TYPE_CHECKING:
@@ -127,6 +128,7 @@ class ControlPlane(Value):
     # The masters have static routes to pods, although they are no nodes.
     needs_routes: bool = False
     certificate_days: int = Field(default=365, ge=0, le=1_000_000)
+    api_port: int = API_SERVER_PORT
 
 
 class WorkerModel(Value):
@@ -220,11 +222,11 @@ class WorkerModel(Value):
 
     def with_masters(self, masters: Mapping[str, str]) -> WorkerModel:
         """Return the model whose local load balancer has ``masters``, which are addresses by name."""
-        texts = {}
+        texts, port = {}, self.control_plane.api_port
         for path, text in self.texts.items():
             # Each present backend counts as a master, so it is removed unless ``masters`` has it.
-            present = {host: host for host in backend_lines.hosts(text)}
-            texts[path] = backend_lines.with_backends(text, {**present, **masters}, masters)
+            present = {host: host for host in backend_lines.hosts(text, port)}
+            texts[path] = backend_lines.with_backends(text, {**present, **masters}, masters, port=port)
         return self.model_copy(update={"texts": texts})
 
     def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:

@@ -15,16 +15,16 @@ from scaler.model.plans.step import Step, Tag
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.clients.ssh import Ssh
     from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
     from scaler.model.plans.step import Failures
 
 
-def block(ssh: Ssh, host: Host, addresses: Iterable[str]) -> None:
+def block(context: StepContext, host: Host, addresses: Iterable[str]) -> None:
     """Block connections from ``addresses`` to etcd and the API server on ``host``; unblock all other addresses."""
     failed = "the rules against the fenced hosts cannot be set"
-    host_script.change(ssh, host, "etcd.fence.block", {"addresses": sorted(addresses)}, Value, failed=failed)
+    request = {"addresses": sorted(addresses), "api_port": context.cluster.settings.api_server_port}
+    host_script.change(context.ssh, host, "etcd.fence.block", request, Value, failed=failed)
 
 
 class UpdateFence(Step):
@@ -45,7 +45,7 @@ class UpdateFence(Step):
         still_fenced = {address: name for address, name in fenced.read(cluster).items() if address not in reused}
         new_members = hosts if context.plan.adds_to in {"masters", "etcd"} else ()
         control_plane = context.plan.reachable((*cluster.masters, *cluster.etcd, *new_members))
-        errors = on_each(control_plane, lambda host: block(context.ssh, host, still_fenced))
+        errors = on_each(control_plane, lambda host: block(context, host, still_fenced))
         for name, error in errors.items():
             if not error:
                 context.changed_hosts.add(name)
@@ -67,7 +67,7 @@ class UpdateFence(Step):
 def delete_rules(context: StepContext, hosts: Sequence[Host]) -> None:
     """Delete the rules on ``hosts``, which leave the control plane."""
     if fenced.path_of(context.cluster).exists():
-        errors = on_each(hosts, lambda host: block(context.ssh, host, ()))
+        errors = on_each(hosts, lambda host: block(context, host, ()))
         fix = "run there: systemctl disable --now scaler-fence.service"
         for name, error in errors.items():
             if error:

@@ -23,7 +23,7 @@ def find(session: Session, names: Mapping[str, str]) -> tuple[ReturnedHost, ...]
         return ()
     for host in session.cluster.etcd:
         with suppress(ScalerError):
-            found = etcd_data.running_at(session.ssh, host, list(names))
+            found = etcd_data.running_at(session.ssh, host, list(names), session.cluster.settings.api_server_port)
             return tuple(ReturnedHost(name=names[at], address=at, components=found[at]) for at in found)
     return ()
 

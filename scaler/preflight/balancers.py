@@ -33,7 +33,7 @@ def why_foreign(cluster: Cluster, host: Host, facts: BalancerFacts) -> str:
         )
     if cluster.settings.vip and "vrrp_instance" in keepalived and "scaler-check-api" not in keepalived:
         return "keepalived is in use, and scaler did not set it up"
-    backends = backend_lines.hosts(facts.files.get(program, ""))
+    backends = backend_lines.hosts(facts.files.get(program, ""), cluster.settings.api_server_port)
     if backends and all(backends.isdisjoint(each.aliases) for each in cluster.hosts().values()):
         return f"{program} serves another cluster ({', '.join(sorted(backends))})"
     return ""

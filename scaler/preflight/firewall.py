@@ -146,7 +146,7 @@ def clients_by_port(subject: NewHost) -> dict[str, Sequence[str]]:
     balancers = _addresses((host.address for host in cluster.loadbalancers), own)
     ports: dict[str, Sequence[str]] = {}
     if subject.becomes == "masters":
-        ports["6443/tcp"] = [*nodes, *balancers] or everyone
+        ports[f"{cluster.settings.api_server_port}/tcp"] = [*nodes, *balancers] or everyone
     if subject.has_member:
         ports |= {"2379/tcp": masters, "2380/tcp": members}
     if subject.is_node:

@@ -25,7 +25,7 @@ OF_WORKERS = (
 )
 PORTS = {10250: "kubelet", 10248: "kubelet's health"}
 PROXY_PORTS = {10249: "kube-proxy's metrics", 10256: "kube-proxy's health"}
-MASTER_PORTS = {6443: "API server", 10257: "controller manager", 10259: "scheduler"}
+CONTROLLER_PORTS = {10257: "controller manager", 10259: "scheduler"}
 ETCD_PORTS = {2379: "etcd's clients", 2380: "etcd's members", 2381: "etcd's metrics"}
 # Linux cuts the name of a process to 15 characters.
 _OURS = {"kubelet", "kube-proxy", "kube-apiserver", "kube-controller", "kube-scheduler", "etcd"}
@@ -88,10 +88,11 @@ def _check_units(subject: NewHost) -> Iterator[Finding]:
 def _check_ports(subject: NewHost) -> Iterator[Finding]:
     """Check that the ports of the components that will run on the host are free."""
     proxied = (subject.cluster.settings.kube_proxy_mode or subject.existing.mode) != "none"
+    master_ports = {subject.cluster.settings.api_server_port: "API server", **CONTROLLER_PORTS}
     wanted = {
         **(PROXY_PORTS if proxied and subject.becomes != "etcd" else {}),
         **(PORTS if subject.becomes != "etcd" else {}),
-        **(MASTER_PORTS if subject.becomes == "masters" else {}),
+        **(master_ports if subject.becomes == "masters" else {}),
         **(ETCD_PORTS if subject.has_member else {}),
     }
     if not subject.ours and (balancer_port := _local_balancer_port(subject.model)):

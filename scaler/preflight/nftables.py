@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
 _ACTIVE = "nftables"
-_KUBELET_HEALTH_PORT, _API_PORT = 10248, 6443
+_KUBELET_HEALTH_PORT = 10248
 # The checks "firewall" and "firewalld" follow these, and have the remedies that last.
 _TABLES_OF_IPTABLES = {f"{family} {name}" for family in ("ip", "ip6") for name in ("filter", "mangle", "raw")}
 _FIREWALLD = "firewalld"
@@ -76,9 +76,10 @@ def _traffic(subject: NewHost) -> Iterator[_Traffic]:
     for pods in subject.network.cidrs or subject.cluster.settings.pod_networks:
         family = family_of(pods)
         masters = [master.address for master in subject.cluster.masters if master.name != subject.host.name]
+        port = subject.cluster.settings.api_server_port
         # The interfaces of pods and tunnels do not exist yet.
         packets = [Packet(pods, pods, "")]
-        packets += [Packet(pods, master, "", _API_PORT) for master in masters if family_of(master) == family]
+        packets += [Packet(pods, master, "", port) for master in masters if family_of(master) == family]
         conditions = [f"{family} saddr {pods}", f"{family} daddr {pods}"]
         yield _Traffic(f"the packets of pods ({pods})", "forward", packets, conditions, "forwarding-dropped")
 

@@ -10,8 +10,9 @@ BASIC = ("access", "control_plane", "init", "lab", "runs", "setup", "status", "v
 PARTS = {
     "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "
     "endpoint_faults first_master_off grown_kubeasz guides host_kinds in_use ipvs_and_ipip kubeasz_ex_lb kubespray "
-    "master_clients master_routes old_python own_ca rejoin_adopted restore restore_calico restore_etcd_hosts "
-    "restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks workers_only",
+    "master_clients master_routes masters_with_users old_python own_ca rejoin_adopted restore restore_calico "
+    "restore_etcd_hosts restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks "
+    "workers_only",
     "autoscaler": "automation",
     "cloud": "automation",
     "jobs": "automation failures jobs main_flows second_lab single_replicas team_inventory timer_sandbox traffic_flows",
@@ -19,13 +20,14 @@ PARTS = {
     "maintenance/apply": "applications apply apply_adopted apply_builds bad_settings joining kubelet_restarts "
     "maintenance offline team_inventory traffic_flows used_hosts",
     "maintenance/certs": "automation certs guides kubelet_restarts maintenance masters released_maintenance used_hosts "
-    "workers_only",
+    "masters_with_users workers_only",
     "maintenance/defrag": "defrag masters replaced_hosts",
-    "maintenance/endpoint": "bastion_life endpoint_faults first_master_off released_maintenance set_endpoint",
+    "maintenance/endpoint": "bastion_life endpoint_faults first_master_off masters_with_users released_maintenance "
+    "set_endpoint",
     "maintenance/reboot": "bastion_life failures host_kinds in_use leaving machines maintenance master_routes "
     "power_cuts released_maintenance second_lab single_replicas traffic_adopted traffic_flows workers_only",
     "maintenance/restore": "bastion_life masters restore restore_calico restore_etcd_hosts restore_nodes "
-    "restore_snapshot",
+    "masters_with_users restore_snapshot",
     "maintenance/upgrade": "maintenance offline released_maintenance",
     # These have no command: only the features that import them run them.
     "maintenance/rolling": "",

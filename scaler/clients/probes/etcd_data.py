@@ -178,7 +178,8 @@ def _query(ssh: Ssh, host: Host, settings: Settings) -> _Response:
     return host_script.read(ssh, host, "etcd.live.read", {"etcdctl": etcdctl}, _Response, failed=failed, timeout=300)
 
 
-def running_at(ssh: Ssh, host: Host, addresses: Iterable[str]) -> dict[str, tuple[str, ...]]:
+def running_at(ssh: Ssh, host: Host, addresses: Iterable[str], api_port: int) -> dict[str, tuple[str, ...]]:
     """Return the components of a control plane that accept connections from ``host``, for each address that has any."""
-    request, failed = {"addresses": list(addresses)}, "the lost hosts could not be probed from there"
+    request = {"addresses": list(addresses), "api_port": api_port}
+    failed = "the lost hosts could not be probed from there"
     return host_script.read(ssh, host, "etcd.fence.read", request, _Listeners, failed=failed).running

@@ -331,7 +331,7 @@ def _run_preflight(
     cluster = session.cluster
     api_servers = []
     if addition.group == "masters":
-        api_servers = [f"{master.address}:6443" for master in cluster.masters]
+        api_servers = [cluster.settings.endpoint_for(master, master=True) for master in cluster.masters]
     # On an adopted cluster, a model describes the files and units that a new node copies from an existing one.
     node_model = build.node_source.model if build.node_source else None
     paths_that_must_not_exist = build.leftovers

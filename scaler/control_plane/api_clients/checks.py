@@ -125,7 +125,8 @@ def _read_hosts(session: Session, departure: Departure, needed: Collection[str])
     """
     connected = departure.connected()
     leaving, servers = {host.name for host in departure.leaving}, departure.addresses
-    port = next((each.api_port for each in departure.reports.values() if each.api_port), load_balancers.API_SERVER_PORT)
+    usual_port = departure.cluster.settings.api_server_port
+    port = next((each.api_port for each in departure.reports.values() if each.api_port), usual_port)
     first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
     others = [host for host in departure.cluster.working() if host.name not in needed]
     end = session.clock.monotonic() + scaled(SEARCH_SECONDS)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.clients.ssh import host_script
 from scaler.control_plane.api_clients.model import HostClients
-from scaler.network.load_balancers import API_SERVER_PORT
+from scaler.model.endpoints import API_SERVER_PORT
 from scaler.nodes.credentials import NODE_DIRECTORIES, OTHER_DIRECTORIES
 
 if TYPE_CHECKING:

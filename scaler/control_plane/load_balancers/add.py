@@ -66,5 +66,7 @@ def _is_current(session: Session, host: Host) -> bool:
         return False
     peers = {each.address for each in hosts_except(cluster.loadbalancers, [host.name]) if cluster.settings.vip}
     known = {alias: master.address for master in cluster.masters for alias in master.aliases}
-    backends = backend_lines.backends(facts.files[program], known, edited_files.SECTION)
+    backends = backend_lines.backends(
+        facts.files[program], known, edited_files.SECTION, port=cluster.settings.api_server_port
+    )
     return set(backends) == set(known.values()) and peers <= set(edited_files.peers(facts.files.get("keepalived", "")))

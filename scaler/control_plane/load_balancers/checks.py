@@ -10,7 +10,7 @@ from scaler.engine import down_balancers
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.model import edited_files
 from scaler.model.findings import Finding
-from scaler.network import balancer_host, load_balancers
+from scaler.network import balancer_host
 from scaler.nodes.join import preparation
 from scaler.nodes.join.new_hosts import choose
 from scaler.nodes.join.preflight import system_findings, warnings_or_raise
@@ -123,9 +123,6 @@ def _must_be_supported(target: Cluster) -> None:
     why = ""
     if settings.loadbalancer in {"local", "external"}:
         why = f"with loadbalancer: {settings.loadbalancer}, scaler sets up no shared load balancer"
-    elif settings.api_server_port != load_balancers.API_SERVER_PORT:
-        port = load_balancers.API_SERVER_PORT
-        why = f"scaler's load balancers need API servers at port {port}, not {settings.api_server_port}"
     elif any(master.variables.get("kube_apiserver_anonymous_auth") is False for master in target.masters):
         why = "the health checks of scaler's load balancers need kube_apiserver_anonymous_auth"
     if why:

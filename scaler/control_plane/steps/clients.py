@@ -16,7 +16,6 @@ from scaler.clients.ssh import https
 from scaler.control_plane.steps import abilities
 from scaler.control_plane.steps.api_servers import client_for
 from scaler.errors import ScalerError, StepError
-from scaler.network import load_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -42,7 +41,8 @@ def has_anonymous_checks(cluster: Cluster) -> bool:
 
 def request_readyz(context: StepContext, host: Host) -> https.HttpResponse:
     """Request /readyz as a load balancer does, but on ``host`` itself."""
-    return https.send(context.ssh, host, [https.Request(address=host.address, port=load_balancers.API_SERVER_PORT)])[0]
+    request = https.Request(address=host.address, port=context.cluster.settings.api_server_port)
+    return https.send(context.ssh, host, [request])[0]
 
 
 def why_check_is_refused(context: StepContext, host: Host) -> str:

@@ -19,7 +19,6 @@ from scaler.engine.host_context import failures_on, hosts_except
 from scaler.errors import ScalerError, StepError
 from scaler.host.change.api_start import HIDDEN_FLAG
 from scaler.model.plans.step import Step
-from scaler.network import load_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -92,7 +91,8 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
     # A wildcard is tested with one name that it matches.
     names = [name.replace("*", "scaler") for name in installer.api_server_names(context.cluster, host)]
     requests = [
-        https.Request(address=host.address, port=load_balancers.API_SERVER_PORT, name=name, ca=ca) for name in names
+        https.Request(address=host.address, port=context.cluster.settings.api_server_port, name=name, ca=ca)
+        for name in names
     ]
     responses = https.send(context.ssh, host, requests)
     for name, response in zip(names, responses, strict=True):
@@ -106,14 +106,14 @@ def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[H
     balancer_hosts = [balancer.host for balancer in serving_balancers(context) if balancer.host]
     client_hosts = [*context.masters, *new_masters, *balancer_hosts]
     other_hosts_by_name = {client.name: client for client in client_hosts if client.name != host.name}
-    request = https.Request(address=host.address, port=load_balancers.API_SERVER_PORT, ca=ca_of(context))
+    request = https.Request(address=host.address, port=context.cluster.settings.api_server_port, ca=ca_of(context))
 
     def connect_from(client_host: Host) -> None:
         response = https.send(context.ssh, client_host, [request])[0]
         if error := context.installer.masters.readyz_error(response):
             raise StepError(
                 f"{client_host.name} does not reach the API server of {host.name}: {error}",
-                hint=f"check firewalls for {host.address}:{load_balancers.API_SERVER_PORT}",
+                hint=f"check firewalls for {host.address}:{context.cluster.settings.api_server_port}",
             )
 
     workers = {worker.name for worker in context.cluster.working()}

@@ -50,7 +50,7 @@ def describe(process: Process) -> Json:
     files = {
         path: text
         for path, text in texts.items()
-        if re.search(":6443|listen|bind|proxy_pass|upstream|backend|stats", text)
+        if re.search(r"\bserver\s.*:\d|listen|bind|proxy_pass|upstream|backend|stats", text)
     }
     return {"unit": unit, "files": files, "check": check, "reload": reload}
 
@@ -69,7 +69,7 @@ def describe_keepalived(process: Process) -> Json:
         text = read_bytes(path).decode("latin-1")
         for pattern in re.findall(r"(?m)^\s*include\w*\s+(\S+)", text):
             paths += sorted(set(glob.glob(os.path.join(os.path.dirname(path), pattern))) - set(paths))
-        if re.search(r"real_server\s+\S+\s+6443\b", text):
+        if re.search(r"real_server\s", text):
             files[os.path.realpath(path)] = text
     # Status 6 only says that others than root may change a script, which is no matter of this edit.
     check = ["sh", "-c", '"$0" --config-test -f "$1" || [ $? = 6 ]', process.program(), paths[0]]
@@ -82,11 +82,11 @@ def is_main(process: Process) -> bool:
     return bool(unit) and query("systemctl", "show", "-p", "MainPID", unit).strip() == "MainPID=" + process.pid
 
 
-def read() -> Json:
-    """Return each load balancer that may serve the API, with the addresses that this host finds for its servers."""
+def read(port: int) -> Json:
+    """Return each load balancer that may serve the API, with the addresses of its servers at ``port``."""
     keepalived = [describe_keepalived(each) for each in processes(["keepalived"]) if is_main(each)]
     running = proxies()
-    addresses = resolve(running, ":6443")
+    addresses = resolve(running, ":%d" % port)
     return {"running": [dict(each, addresses=addresses) for each in running + keepalived if each["files"]]}
 
 

@@ -5,13 +5,10 @@ kubeconfig is reported by its client certificate and its server URL.
 """
 
 import base64
-import contextlib
 import functools
 import glob
-import grp
 import ipaddress
 import os
-import pwd
 import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -32,6 +29,7 @@ from scaler.host.common import (
     read_bytes,
 )
 from scaler.host.disk import is_replaceable
+from scaler.host.read import permissions
 from scaler.host.static_routes import UNIT, read_gateways
 from scaler.host.unit_files import parse_unit
 
@@ -168,15 +166,6 @@ def enabled_services() -> Iterator[Tuple[str, str]]:
         contents = [text_of(path) for path in paths if not RUNTIME_FILE.search(path)]
         scripts = [content for content in contents if "\0" not in content]
         yield os.path.basename(unit), uncommented("\n".join([text, *scripts]))
-
-
-def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
-    """Yield the paths that do not belong to root, each with USER:GROUP."""
-    for path in paths:
-        with contextlib.suppress(KeyError, OSError):
-            status = os.stat(path)
-            if status.st_uid or status.st_gid:
-                yield path, "%s:%s" % (pwd.getpwuid(status.st_uid).pw_name, grp.getgrgid(status.st_gid).gr_name)
 
 
 class Collector:
@@ -350,12 +339,19 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
         for path in glob.glob(pattern):
             collector.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
+    places = [*collector.files, *collector.directories]
+    # A node's model has only the owners of its own paths.
+    if not collector.of_node:
+        places = sorted(set(permissions.with_parents([*places, *collector.programs])))
     return dict(
         {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "digests")},
         programs={path: found.result() for path, found in collector.programs.items() if found},
         units=sorted(collector.units, key=started_last.__contains__),
         directories=sorted(collector.directories),
-        owners=dict(owners([*collector.files, *collector.directories])),
+        owners=permissions.owners(places),
+        directory_modes=permissions.directory_modes(places),
+        with_acl=list(filter(permissions.has_acl, places)),
+        accounts={name: permissions.account_of(each) for name, each in running.items() if not collector.of_node},
         commands={name: command(each) for name, each in running.items()},
         read_only=[path for path in collector.files if not is_replaceable(path)],
         hosts=text_of("/etc/hosts"),

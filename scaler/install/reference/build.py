@@ -59,7 +59,7 @@ def build(
     models = []
     for worker in candidates:
         try:
-            model = _Builder(worker, [each for each in workers if each is not worker], common).model(control_plane)
+            model = _Builder(worker, [each for each in workers if each is not worker], common, control_plane).model()
         except ValidationError as e:
             raise PreflightError(input_error(f"the model of {worker.node.name}", e).message) from e
         by_node = {each.node.name: list(differences(model, each)) for each in workers}
@@ -74,14 +74,16 @@ def build(
 class _Builder:
     """Build a model from one worker, with placeholders for the worker's name, addresses and pod CIDRs."""
 
-    def __init__(self, worker: RunningWorker, others: Sequence[RunningWorker], common: Iterable[str]) -> None:
-        self._worker, self._others = worker, others
+    def __init__(
+        self, worker: RunningWorker, others: Sequence[RunningWorker], common: Iterable[str], control_plane: ControlPlane
+    ) -> None:
+        self._worker, self._others, self._control_plane = worker, others, control_plane
         # A line that another worker has too gets no placeholder, even if it contains this node's name, as a list of all
         # nodes or a certificate may.
         self._shared = {line for each in others for line in (*each.lines, *each.setup.files, *each.setup.directories)}
         self._shared.update(common)
 
-    def model(self, control_plane: ControlPlane) -> WorkerModel:
+    def model(self) -> WorkerModel:
         worker, generalize = self._worker, self._generalize
         files = {generalize(path): file for path, file in sorted(worker.files.items())}
         marks = node_marks.shared([each.node for each in (worker, *self._others)])
@@ -92,7 +94,7 @@ class _Builder:
             units=worker.setup.units,
             kubelet=self._kubelet(),
             kube_proxy=self._proxy(),
-            control_plane=control_plane,
+            control_plane=self._control_plane,
             labels=marks.labels,
             taints=marks.taints,
             annotations={key: value for key, value in worker.node.metadata.annotations.items() if key == _CRI_SOCKET},
@@ -133,7 +135,7 @@ class _Builder:
     def _generalize(self, line: str) -> str:
         return (
             line
-            if line in self._shared or is_backend(line)
+            if line in self._shared or is_backend(line, self._control_plane.api_port)
             else self._insert_placeholders(line, named=bool(self._others or _NODE_NAME_LINE.search(line)))
         )
 
@@ -241,7 +243,11 @@ def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tup
             yield path, "has a secret, but the model's file has none" if actual else "is missing"
             continue
         lines, *allowed = (
-            [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]
+            [
+                line
+                for line in text.split("\n")
+                if not (worker.route(line) or is_backend(line, model.control_plane.api_port))
+            ]
             for text in (actual.text, *(texts[name] for texts in variants))
         )
         if lines not in allowed:

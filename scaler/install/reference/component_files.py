@@ -37,6 +37,16 @@ class FoundKubeconfig(Value):
     server_name: str = ""
 
 
+class Account(Value):
+    """The user of a process, empty if its ID has no permanent name, and the IDs of its groups by name."""
+
+    user: str
+    uid: int
+    groups: dict[str, int]
+    # The groups that the host's accounts give the user, whatever the unit says.
+    member_of: tuple[str, ...] = ()
+
+
 class ComponentFiles(Value):
     """The output of ``host/read/files.py``; ``commands`` are the command lines of the running components."""
 
@@ -49,6 +59,9 @@ class ComponentFiles(Value):
     directories: tuple[str, ...] = ()
     setup_units: tuple[str, ...] = ()
     owners: dict[str, str] = Field(default={})
+    directory_modes: dict[str, str] = Field(default={})
+    with_acl: tuple[str, ...] = ()
+    accounts: dict[str, Account] = Field(default={})
     read_only: tuple[str, ...] = ()
     hosts: str = ""
     # The gateway of each static route in the kernel, by its destination.

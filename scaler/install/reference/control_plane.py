@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 
-def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool) -> ControlPlane:
+def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool, api_port: int) -> ControlPlane:
     """Return the control plane's settings; ``masters`` has each master's API server and controller manager flags."""
     # Without a cloud provider a Node has only these two kinds of address.
     first = [
@@ -27,5 +27,6 @@ def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool)
             each.get("allocate-node-cidrs", "0").lower() not in {"false", "f", "0"} for each in masters
         ),
         network_daemonset=network_daemonset,
+        api_port=api_port,
         certificate_days=min(days, default=ControlPlane().certificate_days),
     )

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.clients.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.errors import PreflightError
-from scaler.host.unit_files import parse_unit
+from scaler.install.reference import permissions
 from scaler.install.reference.component_files import find
-from scaler.model.endpoints import join_host_port
+from scaler.model.endpoints import API_SERVER_PORT, join_host_port
 from scaler.model.names import is_address
 from scaler.model.setting_lines import with_address, with_word
 from scaler.model.worker_model import PLACEHOLDER, placeholder
@@ -70,6 +70,11 @@ class Part:
         )
 
     @property
+    def api_port(self) -> int:
+        """The port of the API server."""
+        return int(self.setup.setting(APISERVER, "secure-port") or API_SERVER_PORT)
+
+    @property
     def leaves(self) -> set[Leaf]:
         """The paths of the components' certificates and keys, which are issued again for each new host."""
         pairs = (
@@ -112,9 +117,9 @@ class Part:
 
     def server_for(self, server: str, host: Host) -> str:
         """Return the URL for a kubeconfig on ``host``, where the reference's kubeconfig has ``server``."""
-        server = with_own_server(server, self.host, host.address)
+        server = with_own_server(server, self.host, host.address, self.api_port)
         renamed = self.replace_identity(server, host)
-        return server if renamed == server else _without_balancer(renamed, host.address)
+        return server if renamed == server else _without_balancer(renamed, host.address, self.api_port)
 
     def replace_addresses(self, text: str, host: Host) -> str:
         """Return the settings in ``text`` with the reference's own addresses replaced by the addresses of ``host``."""
@@ -151,10 +156,10 @@ def read(
     """
     shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
     part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=secrets), shared)
-    if obstacles := "; ".join(_obstacles(part, components)):
+    if obstacles := dict(_obstacles(part, components)):
+        remedies = "; ".join(dict.fromkeys(obstacles.values()))
         raise PreflightError(
-            f"{host.name}: {obstacles}",
-            hint=f"change that on {host.name}, or add hosts with the cluster's own installer; nothing was changed",
+            f"{host.name}: {'; '.join(obstacles)}", hint=f"on {host.name}, {remedies}; nothing was changed"
         )
     return part
 
@@ -168,38 +173,38 @@ def host_pattern(host: Host) -> str:
     return rf"\[?(?:{'|'.join(names)})\]?"
 
 
-def with_own_server(text: str, reference: Host, address: str) -> str:
+def with_own_server(text: str, reference: Host, address: str, port: int) -> str:
     """Return a URL, a kubeconfig or a --master flag with ``address`` in place of the API server of ``reference``."""
-    server = rf"""(?i)((?:^|\bserver"?:\s*|--master[= ]+)["']?https://){host_pattern(reference)}:6443\b"""
-    return re.sub(server, lambda found: found[1] + join_host_port(address, 6443), text)
+    server = rf"""(?i)((?:^|\bserver"?:\s*|--master[= ]+)["']?https://){host_pattern(reference)}:{port}\b"""
+    return re.sub(server, lambda found: found[1] + join_host_port(address, port), text)
 
 
 def node_with_own_server(model: WorkerModel, reference: Host) -> WorkerModel:
     """Return the model of the node on the master ``reference``, so that no copy uses the reference's API server."""
-    address = placeholder("node_ip")
-    texts = {path: with_own_server(text, reference, address) for path, text in model.texts.items()}
+    address, port = placeholder("node_ip"), model.control_plane.api_port
+    texts = {path: with_own_server(text, reference, address, port) for path, text in model.texts.items()}
     clients = {}
     for name, client in (("kubelet", model.kubelet), ("kube_proxy", model.kube_proxy)):
         if client is None:
             continue
-        server = with_own_server(client.server, reference, address)
+        server = with_own_server(client.server, reference, address, port)
         names_reference = with_word(server, reference.name, "") != server
         if names_reference or PLACEHOLDER.search(server):
-            server = _without_balancer(server, address)
+            server = _without_balancer(server, address, port)
             master_flag = re.compile(rf"""(--master[= ]+["']?){re.escape(client.server)}(?![\w.:-])""")
             texts = {path: master_flag.sub(rf"\g<1>{server}", text) for path, text in texts.items()}
         clients[name] = client.model_copy(update={"server": server})
     return model.model_copy(update={**clients, "texts": texts})
 
 
-def _without_balancer(own_url: str, address: str) -> str:
-    """Return a master's ``own_url`` if its port is 6443, or else the URL of the API server at ``address``.
+def _without_balancer(own_url: str, address: str, port: int) -> str:
+    """Return a master's ``own_url`` if it has the API's ``port``, or else the URL of the API server at ``address``.
 
     On the reference, another port belongs to a load balancer, which the new master may lack.
     """
-    if own_url.rstrip("/").endswith(":6443"):
+    if own_url.rstrip("/").endswith(f":{port}"):
         return own_url
-    return f"https://{join_host_port(address, 6443)}"
+    return f"https://{join_host_port(address, port)}"
 
 
 def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
@@ -219,30 +224,27 @@ def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
     return replace(part, addresses6={part.host.name: old, **new})
 
 
-def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
+def _obstacles(part: Part, components: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield each reason why ``part`` cannot be copied, with the remedy."""
     setup = part.setup
     for name in components:
         if name not in setup.commands or f"{name}.service" not in setup.units:
-            yield f"no {name} runs as {name}.service"
-    for path in setup.files:
-        if set(parse_unit(setup.text(path)).words("User")) - {"root"}:
-            yield f"{path} sets a User= other than root"
+            yield f"no {name} runs as {name}.service", f"start {name}.service, or give its unit that name"
+    yield from permissions.obstacles(setup)
     # The settings of etcd or the API server are read from its process.
     if components[0] in setup.commands:
         yield from _unsupported_settings(part)
 
 
-def _unsupported_settings(part: Part) -> Iterator[str]:
+def _unsupported_settings(part: Part) -> Iterator[tuple[str, str]]:
     if not all(part.tls.values()):
-        yield "etcd is used without TLS"
+        yield "etcd is used without TLS", "give etcd and its clients certificates"
     if not part.is_etcd:
-        if part.setting("secure-port") not in {"", "6443"}:
-            yield "its API server does not listen on port 6443"
         return
     for flag, port in (("initial-advertise-peer-urls", 2380), ("advertise-client-urls", 2379)):
         if part.setting(flag).split(",")[0] != (url := f"https://{join_host_port(part.host.address, port)}"):
-            yield f"etcd has --{flag}={part.setting(flag)}, not {url}"
+            yield f"etcd has --{flag}={part.setting(flag)}, not {url}", "let etcd listen at and advertise that URL"
     if part.setting("force-new-cluster") == "true":
-        yield "etcd runs with --force-new-cluster"
+        yield "etcd runs with --force-new-cluster", "delete that flag, and restart etcd"
     if not part.setting("data-dir").startswith("/"):
-        yield "etcd has no absolute --data-dir"
+        yield "etcd has no absolute --data-dir", "set --data-dir to the full path of its data, and restart etcd"

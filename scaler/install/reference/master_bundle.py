@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.install.reference import binaries
 from scaler.install.reference.master import with_own_server
+from scaler.install.reference.permissions import Permissions, with_account_names
 from scaler.model import setting_lines
 from scaler.model.endpoints import join_host_port
 
@@ -37,6 +38,7 @@ class Reference:
         """Write the host's files to its private directory, and return the bundle for the playbook."""
         host, initial_cluster = installation.host, installation.initial_cluster
         own, files = self.credentials[host.name], dict[str, dict[str, Any]]()
+        permissions = Permissions([part.setup for part in self.parts])
         for part in self.parts:
             texts = (
                 member_files(part, host, initial_cluster, self.quota)
@@ -47,15 +49,16 @@ class Reference:
             for path, text in texts.items():
                 source = installation.directory / hashlib.sha256(path.encode()).hexdigest()
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
-                mode = part.setup.files[path].mode if path in part.setup.files else "0644"
-                secret = "PRIVATE KEY" in text or path in part.setup.kubeconfigs
+                has_key = "PRIVATE KEY" in text or path in part.setup.kubeconfigs
                 # Keep these files if they exist: a resumed run must not restart a unit for reissued certificates, nor
                 # an etcd member that has already started. A CA that exists may be that of an earlier installation.
                 keep = path in own or (part.is_etcd and not initial_cluster and path not in ca_files)
-                files[path] = {"src": source, "mode": "0600" if secret else mode, "secret": True, "keep": keep}
-                files[path]["units"] = part.setup.units[:1]
-            files |= {path: {"binary": digest, "sha256": digest} for path, digest in part.setup.programs.items()}
+                files[path] = {"src": source, "secret": True, "keep": keep, "units": part.setup.units[:1]}
+                files[path] |= permissions.of_file(path, has_key=has_key)
+            for path, digest in part.setup.programs.items():
+                files[path] = {"binary": digest, "sha256": digest, **permissions.of_path(path)}
         return {
+            **permissions.variables(),
             "store": binaries.directory(),
             "files": [{"dest": path, **file} for path, file in files.items()],
             "units": [
@@ -102,4 +105,6 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
 def with_address(part: Part, host: Host) -> dict[str, str]:
     """Return the files of ``part`` with the address of ``host``."""
     texts = {path: part.replace_addresses(part.setup.text(path), host) for path in part.setup.files}
-    return texts | {path: with_own_server(texts[path], part.host, host.address) for path in texts.keys() - part.shared}
+    texts = {path: with_account_names(text, part.setup) for path, text in texts.items()}
+    own = texts.keys() - part.shared
+    return texts | {path: with_own_server(texts[path], part.host, host.address, part.api_port) for path in own}

@@ -28,6 +28,7 @@ from scaler.install.reference import (
     master_bundle,
     master_credentials,
     master_routes,
+    node_signer,
     pod_files,
     route_unit,
     stored,
@@ -303,14 +304,18 @@ def _prepare_node(
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
     common = "\n".join(worker_model.texts.values() if worker_model else ()).split("\n")
-    model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
+    plane = control_plane.from_flags([flags], network_daemonset=daemonset, api_port=part.api_port)
+    model = build([original], plane, node.name, common)
     model = master.node_with_own_server(model, part.host)
     if worker_model and UNIT_PATH in worker_model.files:
         model = route_unit.added_to(model)
     _check_kubelet_user(session.kube, part, model)
     warnings: list[Finding] = []
     source = workers.copy_from_node(session, model, state, original, progress, warn=warnings.append)
-    if not may_renew(session.kube, hosts[0].name):
+    now = session.clock.now()
+    ca = node_signer.find_ca(session.ssh, workers.running_masters(cluster, state), settings.pki_dir, now)
+    source = node_signer.with_signer(source, ca, now, warn=warnings.append)
+    if not (ca or may_renew(session.kube, hosts[0].name)):
         message = "this run adds the missing RBAC binding that lets kubelets renew certificates"
         warnings.append(Finding.impact("renewal-binding-added", message))
     source = workers.with_pod_cidrs(source, cluster, state, hosts)

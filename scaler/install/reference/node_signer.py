@@ -11,16 +11,18 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.host.read.certificates import text_of
 from scaler.install.certificates import key_paths_beside, local_key_files
 from scaler.install.credentials import must_be_private
+from scaler.model.findings import Finding
 from scaler.pki import alike, bundles
-from scaler.pki.certificates import Pair, check_ca, is_ca
+from scaler.pki.certificates import LEAF_LIFE, Pair, check_ca, is_ca, signing_certificate
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from datetime import datetime
     from pathlib import Path
 
     from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
+    from scaler.model.plans.plan import FromModel
 
 REMEDY = (
     "on each master, let kube-controller-manager run csrsigning, with the cluster's CA in --cluster-signing-cert-file "
@@ -100,6 +102,19 @@ def find_ca(ssh: Ssh, masters: Sequence[Host], pki_dir: Path, now: datetime) -> 
         f"{reason}; the key of the CA {ca_file} is neither beside it on a master nor in {pki_dir}",
         hint=f"copy the unencrypted key to {pki_dir / 'ca.key'}, with mode 0600; or {REMEDY}; nothing was changed",
     )
+
+
+def with_signer(source: FromModel, ca: NodeCa | None, now: datetime, *, warn: Callable[[Finding], None]) -> FromModel:
+    """Return ``source`` for nodes whose certificates scaler issues with ``ca``; without one, the cluster signs."""
+    if ca is None:
+        return source
+    expires = min(now + LEAF_LIFE, signing_certificate(ca.pair).not_valid_after_utc).date()
+    message = (
+        f"{ca.reason}, so scaler issues the certificates with the CA's key from {ca.place}. New kubelets "
+        "cannot renew theirs"
+    )
+    warn(Finding.action("kubelets-cannot-renew", message, fix=f"run before {expires}: scaler certs renew"))
+    return source.model_copy(update={"ca_key_from": ca.place, "expires": expires})
 
 
 def _key_pairs(ssh: Ssh, host: Host, signing: MasterSigning, pki_dir: Path) -> Iterator[tuple[str, Pair]]:

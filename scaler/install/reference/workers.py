@@ -62,7 +62,6 @@ from scaler.network import cni, pod_cidrs
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import (
     CLIENT,
-    LEAF_LIFE,
     SERVER,
     CertificateSubject,
     Pair,
@@ -70,7 +69,6 @@ from scaler.pki.certificates import (
     new_key,
     pem,
     request,
-    signing_certificate,
 )
 
 if TYPE_CHECKING:
@@ -150,7 +148,7 @@ class ModelWorkers(WorkerInstaller):
             return NodeBuild()
         model = worker_models.migrate(self.usable_model(), state)
         now = session.clock.now()
-        masters = _running_masters(session.cluster, state)
+        masters = running_masters(session.cluster, state)
         with Threads(1) as pool:
             ca_search = pool.submit(node_signer.find_ca, session.ssh, masters, session.cluster.settings.pki_dir, now)
             running = _read_running(session, model, state, progress)
@@ -163,16 +161,7 @@ class ModelWorkers(WorkerInstaller):
                 Finding.action("model-address-outdated", moved, fix=fix) for moved in moved_names(model, running)
             ]
         source = copy_from_node(session, model, state, running, progress, warn=warnings.append)
-        if ca:
-            expires = min(now + LEAF_LIFE, signing_certificate(ca.pair).not_valid_after_utc).date()
-            source = source.model_copy(update={"ca_key_from": ca.place, "expires": expires})
-            message = (
-                f"{ca.reason}, so scaler issues the certificates with the CA's key from {ca.place}. New kubelets "
-                "cannot renew theirs"
-            )
-            warnings.append(
-                Finding.action("kubelets-cannot-renew", message, fix=f"run before {expires}: scaler certs renew")
-            )
+        source = node_signer.with_signer(source, ca, now, warn=warnings.append)
         return NodeBuild("model", source, warnings=tuple(warnings))
 
     def _must_equal(self, model: WorkerModel, running: RunningWorker) -> None:
@@ -403,7 +392,7 @@ def _issue_with_ca(context: JoinContext, wanted: Sequence[_Wanted]) -> list[Pair
     return pairs
 
 
-def _running_masters(cluster: Cluster, state: ClusterState) -> Sequence[Host]:
+def running_masters(cluster: Cluster, state: ClusterState) -> Sequence[Host]:
     """Return the masters without those whose Node is not Ready, unless none would be left."""
     not_ready = {node.name for node in state.nodes if not node.ready}
     return [master for master in cluster.masters if master.name not in not_ready] or cluster.masters

@@ -19,7 +19,6 @@ from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.cronjob.own_rights import TOKEN_DIRECTORY, TOKEN_FILE
 from scaler.jobs.schedule import formats, systemd, time_zones
 from scaler.jobs.targets import Mail
-from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 from scaler.model.versions import reached
@@ -173,8 +172,9 @@ def _account(known: ClusterJobs, cluster: Cluster | CloudCluster, namespace: str
 def _kubeconfig(cluster: Cluster | CloudCluster) -> str:
     """Return the kubeconfig of the pods. It names the server: applied to another cluster, they cannot change that."""
     if isinstance(cluster, Cluster):
-        local = cluster.settings.api_host in {"127.0.0.1", "::1", "localhost"}
-        endpoint = join_host_port(cluster.masters[0].address, 6443) if local else cluster.settings.api_endpoint
+        settings = cluster.settings
+        local = settings.api_host in {"127.0.0.1", "::1", "localhost"}
+        endpoint = settings.endpoint_for(cluster.masters[0], master=True) if local else settings.api_endpoint
         server = {"server": f"https://{endpoint}", "certificate-authority": f"{TOKEN_DIRECTORY}/ca.crt"}
     else:
         must_have_kubeconfig(cluster)

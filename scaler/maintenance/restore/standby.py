@@ -62,7 +62,7 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
     if members[0].name in blank:
         _must_have_no_member_on_standby(session, members[0])
     found.states.update({host.name: read_host(session, host, member=host in members) for host in roles.rebuilt})
-    must_be_silent(session.ssh, roles.rebuilt, {host.address: host.name for host in found.lost})
+    must_be_silent(session, roles.rebuilt, {host.address: host.name for host in found.lost})
     return roles
 
 

@@ -119,7 +119,7 @@ def take(session: Session, dead: Sequence[str]) -> HostSurvey:
             f"{UNCHANGED}",
         )
     lost = tuple(known[name] for name in named)
-    must_be_silent(session.ssh, [each.host for each in states.values()], {host.address: host.name for host in lost})
+    must_be_silent(session, [each.host for each in states.values()], {host.address: host.name for host in lost})
     return HostSurvey(states, lost, tuple(survivors), tuple(outsiders), len(voters))
 
 

@@ -15,8 +15,6 @@ lazy from scaler.network.frontends import Frontend
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
 
-API_SERVER_PORT = 6443
-
 
 class Backend(NamedTuple):
     """An API server that is a backend of a load balancer, and whether it would get a new connection now."""
@@ -62,6 +60,11 @@ class BalancerClients:
         """Return the name by which to verify the API servers; empty if their certificates have their addresses."""
         path = self.cluster.settings.admin_kubeconfig
         return kubeconfig.read(path).server_name if path.exists() else ""
+
+    @property
+    def port(self) -> int:
+        """Return the port of the API servers."""
+        return self.cluster.settings.api_server_port
 
     @property
     def masters_by_name(self) -> dict[str, str]:

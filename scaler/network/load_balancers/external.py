@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from scaler.clients.local.process import ProcessError, run
 from scaler.errors import StepError
 from scaler.model.state import ApiObject
-from scaler.network.load_balancers import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration
+from scaler.network.load_balancers import Backend, Balancer, BalancerClients, ByConfiguration
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -84,14 +84,14 @@ def _set(
     failures = {}
     for balancer in balancers:
         try:
-            _request(clients, "set", check=check, backends=_backends(masters))
+            _request(clients, "set", check=check, backends=_backends(masters, clients.port))
         except StepError as e:
             failures[balancer.name] = e.with_hint
     return failures
 
 
-def _backends(masters: Sequence[Host]) -> list[dict[str, Any]]:
-    return [{"name": master.name, "address": master.address, "port": API_SERVER_PORT} for master in masters]
+def _backends(masters: Sequence[Host], port: int) -> list[dict[str, Any]]:
+    return [{"name": master.name, "address": master.address, "port": port} for master in masters]
 
 
 def _request(clients: BalancerClients, action: str, **more: Any) -> str:  # noqa: ANN401 - JSON values

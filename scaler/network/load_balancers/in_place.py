@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pydantic import Field
@@ -12,11 +13,11 @@ from scaler.clients.ssh.addresses import interfaces
 from scaler.errors import ScalerError, StepError
 from scaler.model import backend_lines, real_servers
 from scaler.model.base import Value
-from scaler.model.endpoints import join_host_port
+from scaler.model.endpoints import API_SERVER_PORT, join_host_port
 from scaler.model.server_lines import resolve
 from scaler.network import frontends
 from scaler.network.frontends import Frontend
-from scaler.network.load_balancers import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
+from scaler.network.load_balancers import Backend, Balancer, BalancerClients, host_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,6 +35,8 @@ class RunningBalancer(Value):
     files: dict[str, str]
     check: tuple[str, ...]
     reload: str
+    # The port of the API servers.
+    port: int = API_SERVER_PORT
     # What the host finds for the names of its API servers.
     addresses: dict[str, tuple[str, ...]] = Field(default={})
 
@@ -44,11 +47,11 @@ class RunningBalancer(Value):
 
     def backends(self, path: str, known: Mapping[str, str]) -> list[str]:
         """Return the active API servers that the file ``path`` has beside one of the ``known`` masters."""
-        return backend_lines.backends(self.files[path], self.with_names(known))
+        return backend_lines.backends(self.files[path], self.with_names(known), port=self.port)
 
     def frontends_of(self, path: str, known: Mapping[str, str]) -> list[Frontend]:
         """Return where it accepts connections for the ``known`` masters, which the file ``path`` lists."""
-        sections = backend_lines.section_names(self.files[path], self.with_names(known))
+        sections = backend_lines.section_names(self.files[path], self.with_names(known), self.port)
         return frontends.find("\n".join(self.files.values()), sections)
 
     def must_be_reloadable(self, host: Host) -> None:
@@ -61,12 +64,13 @@ class _RunningBalancers(Value):
     running: tuple[RunningBalancer, ...]
 
 
-def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[RunningBalancer, str]]:
-    """Return each load balancer on ``host`` with the file that has one of the ``known`` hosts as a backend."""
+def find(ssh: Ssh, host: Host, known: Mapping[str, str], port: int) -> list[tuple[RunningBalancer, str]]:
+    """Return each load balancer on ``host`` with the file that has a backend at ``port`` of a ``known`` host."""
     found = host_script.read(
-        ssh, host, "balancer.read", {}, _RunningBalancers, failed="its load balancer could not be read"
+        ssh, host, "balancer.read", {"port": port}, _RunningBalancers, failed="its load balancer could not be read"
     )
-    return [(each, path) for each in found.running for path in each.files if each.backends(path, known)]
+    running = [each.model_copy(update={"port": port}) for each in found.running]
+    return [(each, path) for each in running for path in each.files if each.backends(path, known)]
 
 
 class InPlace:
@@ -106,8 +110,7 @@ class InPlace:
         addresses = dict.fromkeys(address for program, path in running for address in program.backends(path, known))
         server_name = clients.server_name
         requests = [
-            https.Request(address=address, port=API_SERVER_PORT, name=server_name, ca=clients.ca)
-            for address in addresses
+            https.Request(address=address, port=clients.port, name=server_name, ca=clients.ca) for address in addresses
         ]
         responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
         return tuple(
@@ -128,7 +131,8 @@ class InPlace:
         """Request /readyz through each load balancer of the host, from that host, where its configuration listens."""
         host, known = host_of(balancer), clients.masters_by_name
         assumed = _frontends_by_inventory(clients.cluster, host)
-        configured = clients.frontends.get(host.name) or _frontends_of(find(clients.ssh, host, known), known)
+        configured = clients.frontends.get(host.name)
+        configured = configured or _frontends_of(find(clients.ssh, host, known, clients.port), known)
         errors = [_probe(clients.ssh, host, places or assumed) for places in configured or [assumed]]
         return "; ".join(filter(None, errors))
 
@@ -159,10 +163,10 @@ def _probe(ssh: Ssh, host: Host, places: Sequence[Frontend]) -> str:
 
 
 def _must_find(clients: BalancerClients, host: Host) -> list[tuple[RunningBalancer, str]]:
-    found = find(clients.ssh, host, clients.masters_by_name)
+    found = find(clients.ssh, host, clients.masters_by_name, clients.port)
     if not found:
         raise StepError(
-            f"{host.name}: no running HAProxy, nginx or Keepalived has a server at a master's port {API_SERVER_PORT}",
+            f"{host.name}: no running HAProxy, nginx or Keepalived has a server at a master's port {clients.port}",
             hint="start it with a valid configuration; if it lists only former masters, add a current master",
         )
     return found
@@ -181,7 +185,7 @@ def _write(
         program.must_be_reloadable(host)
         old, known = program.files[path], program.with_names(clients.masters_by_name)
         _must_have_vips(clients, host, old, masters)
-        new = backend_lines.with_backends(old, known, wanted, aside)
+        new = backend_lines.with_backends(old, known, wanted, aside, port=clients.port)
         change = host_files.TextChange(path, old, new)
         if only_validate:
             host_files.validate(clients.ssh, host, change, program.check)
@@ -193,8 +197,9 @@ def _write(
 
 def _must_have_vips(clients: BalancerClients, host: Host, text: str, masters: Sequence[Host]) -> None:
     """Refuse a new real server that would drop its connections: Keepalived's health checks do not notice that."""
-    vips = real_servers.vips_on_servers(text, clients.masters_by_name)
-    for master in (master for master in masters if vips and master.address not in backend_lines.hosts(text)):
+    vips = real_servers.vips_on_servers(text, clients.masters_by_name, clients.port)
+    present = backend_lines.hosts(text, clients.port)
+    for master in (master for master in masters if vips and master.address not in present):
         if lacking := ", ".join(sorted(vips - interfaces(clients.ssh, master).keys())):
             raise StepError(
                 f"Keepalived on {host.name} routes directly to its real servers, and {master.name} lacks {lacking}",
@@ -210,17 +215,18 @@ def _with_own_lines(
     wanted: Mapping[str, str],
 ) -> str:
     """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
-    before, after = ({resolve(each, known) for each in backend_lines.hosts(text)} for text in change[1:])
+    before, after = ({resolve(each, known) for each in backend_lines.hosts(text, clients.port)} for text in change[1:])
     present = {master.name: master.address for master in clients.cluster.masters if master.address in before}
     copy = f"{SAVED}/{change.path.strip('/').replace('/', '_')}.before-removal"
+    with_backends = partial(backend_lines.with_backends, port=clients.port)
     if before - after:
-        restored = backend_lines.with_backends(change.new, known, present)
+        restored = with_backends(change.new, known, present)
         if sorted(restored.split("\n")) != sorted(change.old.replace(real_servers.ASIDE, "").split("\n")):
             host_files.save(clients.ssh, host, change.path, copy)
     elif after - before:
         former = host_files.read(clients.ssh, host, copy)
-        if former and backend_lines.with_backends(former, known, present) == change.old:
-            return backend_lines.with_backends(former, known, wanted)
+        if former and with_backends(former, known, present) == change.old:
+            return with_backends(former, known, wanted)
     return change.new
 
 

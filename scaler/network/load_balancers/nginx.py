@@ -5,11 +5,13 @@ It has no health checks, so scaler itself probes each backend from the same host
 
 from __future__ import annotations
 
+from functools import partial
+
 from scaler.clients.ssh import https
 from scaler.errors import StepError
 from scaler.model import backend_lines
 from scaler.model.edited_files import SECTION
-from scaler.network.load_balancers import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
+from scaler.network.load_balancers import Backend, Balancer, BalancerClients, host_of
 from scaler.network.load_balancers.on_hosts import OnHosts
 
 
@@ -31,9 +33,9 @@ class Nginx(OnHosts):
         result = clients.ssh.run(host, ["cat", self.configuration])
         if result.status != 0:
             raise StepError(f"{balancer.name}: {self.configuration} cannot be read: {result.err.strip()}")
-        known = clients.masters_by_name
-        addresses = backend_lines.backends(result.out, known, SECTION) or backend_lines.backends(result.out, known)
-        requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        backends = partial(backend_lines.backends, result.out, clients.masters_by_name, port=clients.port)
+        addresses = backends(SECTION) or backends()
+        requests = [https.Request(address=address, port=clients.port, ca=clients.ca) for address in addresses]
         responses = https.send(clients.ssh, host, requests) if requests else []
         return tuple(
             Backend(address, up=not response.error, reason=response.error, no_answer=not response.status)

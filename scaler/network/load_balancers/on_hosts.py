@@ -9,7 +9,7 @@ from scaler.clients.ssh.addresses import interface_of
 from scaler.errors import ScalerError
 from scaler.inventory import fenced
 from scaler.model import edited_files
-from scaler.network.load_balancers import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration, host_of
+from scaler.network.load_balancers import Backend, Balancer, BalancerClients, ByConfiguration, host_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -94,7 +94,7 @@ class OnHosts(ByConfiguration):
             hosts, lambda host: clients.ssh.run(host, ["sh", "-c", _CONFINED, "sh", self.selinux_boolean])
         )
         failures = {
-            name: f"SELinux keeps {self.title} from port {API_SERVER_PORT}: setsebool -P {self.selinux_boolean} on"
+            name: f"SELinux keeps {self.title} from port {clients.port}: setsebool -P {self.selinux_boolean} on"
             for name, result in confined.items()
             if not isinstance(result, ScalerError) and result.status == 0
         }
@@ -127,7 +127,7 @@ class WithSocket(OnHosts):
 
     def _end_drains(self, clients: BalancerClients, host: Host, masters: Sequence[Host]) -> None:
         servers = haproxy.servers(clients.ssh, host, self.socket)
-        if {_address(server) for server in servers} == {master.address for master in masters}:
+        if {_address(server, clients.port) for server in servers} == {master.address for master in masters}:
             for server in servers:
                 haproxy.set_state(clients.ssh, host, self.socket, server.name, "ready")
             return
@@ -138,7 +138,9 @@ class WithSocket(OnHosts):
     def _set_state(self, clients: BalancerClients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
         # The server may have been renamed by hand.
         names = [
-            each.name for each in haproxy.servers(clients.ssh, host, self.socket) if _address(each) == master.address
+            each.name
+            for each in haproxy.servers(clients.ssh, host, self.socket)
+            if _address(each, clients.port) == master.address
         ]
         for name in names or [master.name]:
             haproxy.set_state(clients.ssh, host, self.socket, name, state)
@@ -147,7 +149,7 @@ class WithSocket(OnHosts):
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
         servers = haproxy.servers(clients.ssh, host_of(balancer), self.socket)
         return tuple(
-            Backend(_address(server), up=server.up, reason=server.status, disabled=server.disabled)
+            Backend(_address(server, clients.port), up=server.up, reason=server.status, disabled=server.disabled)
             for server in servers
         )
 
@@ -162,5 +164,5 @@ class WithSocket(OnHosts):
         self._set_state(clients, host_of(balancer), master, "ready")
 
 
-def _address(server: haproxy.Server) -> str:
-    return server.address.removesuffix(f":{API_SERVER_PORT}").strip("[]")
+def _address(server: haproxy.Server, port: int) -> str:
+    return server.address.removesuffix(f":{port}").strip("[]")

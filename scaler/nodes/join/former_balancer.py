@@ -29,7 +29,8 @@ def findings(ssh: Ssh, new: NewHost) -> Iterator[HostFinding]:
     if not any(_PROGRAMS.search(listener.process) for listener in new.facts.listeners):
         return
     try:
-        running = in_place.find(ssh, host, {master.name: master.address for master in cluster.masters})
+        masters = {master.name: master.address for master in cluster.masters}
+        running = in_place.find(ssh, host, masters, cluster.settings.api_server_port)
     except ScalerError as e:
         yield on_host(host.name, "balancer", Finding.action("balancer-unreadable", e.message, fix=e.hint))
         return

@@ -10,6 +10,7 @@ from scaler.host.read import parity
 from scaler.model.names import is_address
 from scaler.model.redaction.known import SECRETS
 from scaler.pki import bundles, names
+from scaler.pki.certificates import is_ca
 from scaler.preflight.parity.setups import as_text
 
 if TYPE_CHECKING:
@@ -48,6 +49,8 @@ KEYS = {
     "--client-cert-file": "--client-key-file",
     "--peer-client-cert-file": "--peer-client-key-file",
 }
+# A controller with a host's own certificate in place of a CA signs nothing and accepts no user, on any host.
+_NEEDS_CA = re.compile(r"--client-ca-file|--cluster-signing-.*-file")
 _CLIENT_FIELD = re.compile(r"(?i)client-?(cert(ificate)?|key) ")
 # New hosts get the names of all running ones in these certificates.
 SERVING = {"--tls-cert-file": APISERVER, "--cert-file": ETCD, "--peer-cert-file": ETCD}
@@ -131,6 +134,16 @@ def _is_own_kubeconfig(component: str, file: FileDigests) -> bool:
     return file.kubeconfig and component != APISERVER
 
 
+def _leaf_files(setup: Setup) -> Iterator[str]:
+    """Yield the paths of the host's own certificates that are no CAs, and of their keys."""
+    for settings in map(setup.settings, setup.found.processes):
+        for flag, key_flag in KEYS.items():
+            for path in setup.paths(settings.get(flag, "")):
+                certificates = bundles.certificates(setup.found.files[path].certificates)
+                if certificates and not any(map(is_ca, certificates)):
+                    yield from (path, *setup.paths(settings.get(key_flag, "")))
+
+
 class _Pair:
     """One setting on two hosts."""
 
@@ -144,9 +157,15 @@ class _Pair:
         if mine is None or theirs is None or not self._same_value(mine, theirs):
             yield f"{self._shown(other, theirs)}, {self._shown(one, mine)}"
         elif self._setting != _WRITTEN:
-            own = self._setting in {*KEYS, *KEYS.values()}
             for a, b in zip(*(parity.PATH.findall(as_text(value)) for value in (mine, theirs)), strict=True):
+                own = self._names_own_file(one, a) and self._names_own_file(other, b)
                 yield from self._of_files(a, b, own=own)
+
+    def _names_own_file(self, setup: Setup, path: str) -> bool:
+        """Return whether the setting has a certificate or a key at ``path`` that each host has for itself."""
+        if self._component != APISERVER and _NEEDS_CA.fullmatch(self._setting):
+            return path in _leaf_files(setup)
+        return self._setting in {*KEYS, *KEYS.values()}
 
     def _same_value(self, mine: JsonValue, theirs: JsonValue) -> bool:
         a, b = as_text(mine), as_text(theirs)

@@ -310,7 +310,7 @@ def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
         why = ", ".join(f"{b.name} ({b.reason})" if b.reason else b.name for b in balancer.backends)
         silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
         state = "gets no answer from any master" if silent else "has no master that is up"
-        advice = f"check that the API servers are ready, and that {balancer.name} reaches their port 6443"
+        advice = f"check that the API servers are ready, and that {balancer.name} reaches their port"
         yield Finding.unmet(
             "no-backend-up",
             f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
@@ -323,7 +323,7 @@ def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
         if not backend.up and backend.name in masters:
             why = f": {backend.reason}" if backend.reason else ""
             state = "gives no answer" if backend.no_answer else "is down"
-            advice = f"check that {backend.name} is ready, and that {balancer.name} reaches its port 6443"
+            advice = f"check that {backend.name} is ready, and that {balancer.name} reaches its API server's port"
             if backend.disabled:
                 state = "is disabled"
                 why = ", and gets no new connections"

@@ -1,5 +1,6 @@
 ---
 # The cluster's variables, for all roles. The inventory overrides them.
+api_server_port: 6443
 bin_dir: /usr/local/bin
 bird_dir: /usr/sbin
 cgroup_driver: systemd

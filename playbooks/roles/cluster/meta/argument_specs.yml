@@ -39,6 +39,9 @@ argument_specs:
       lb_bind:
         type: str
         description: Address and port of the load balancer that clients use.
+      api_server_port:
+        type: int
+        description: Port of the API servers of an adopted cluster, for the backends of load balancers.
       loadbalancer:
         type: str
         description: What stands before the API servers; haproxy, nginx, local or external.

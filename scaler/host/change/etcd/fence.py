@@ -8,8 +8,6 @@ from scaler.host.common import Json, output, read_text
 
 UNIT = "scaler-fence.service"
 _PATH = "/etc/systemd/system/" + UNIT
-# The old API servers use each member of etcd, and a load balancer on a lost host mixes old and new API servers.
-_BLOCKED_PORTS = ((2379, 2380), (6443, 6443))
 _TEXT = """\
 # Written by scaler restore.
 [Unit]
@@ -36,9 +34,11 @@ def _commands(address: str, ports: Tuple[int, int]) -> Tuple[str, str]:
     return "%s rule add %s" % (ip, rule), "%s rule del %s" % (ip, rule)
 
 
-def block(addresses: List[str]) -> Json:
+def block(addresses: List[str], api_port: int) -> Json:
     """Drop connections to etcd and the API server from exactly ``addresses``, also after a reboot."""
-    commands = [_commands(address, ports) for address in addresses for ports in _BLOCKED_PORTS]
+    # The old API servers use each member of etcd, and a load balancer on a lost host mixes old and new API servers.
+    blocked = ((2379, 2380), (api_port, api_port))
+    commands = [_commands(address, ports) for address in addresses for ports in blocked]
     rules = "".join("ExecStart=/usr/bin/env %s\nExecStop=-/usr/bin/env %s\n" % each for each in commands)
     text = _TEXT % rules if rules else ""
     if read_text(_PATH) != text:

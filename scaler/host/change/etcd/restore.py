@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import json
 import os
+import pwd
 import shutil
 import subprocess
 import tarfile
@@ -250,9 +251,18 @@ def stage(
     return {}
 
 
+def _owner(place: Place) -> str:
+    """Return the owner for chown: that of the data directory if it is the member's, and else the member's user."""
+    found = os.stat(place["data"])
+    with contextlib.suppress(KeyError):
+        if place["user"] in ("root", str(found.st_uid), pwd.getpwuid(found.st_uid).pw_name):
+            return "%d:%d" % (found.st_uid, found.st_gid)
+    return place["user"] + ":"
+
+
 def _hand_over(place: Place) -> None:
     """Put the restored files on their disks, and give them to the member's user."""
-    owner = place["user"] + ":"
+    owner = _owner(place)
     _run("chown", owner, place["data"])
     for directory in swaps(place):
         move_to_its_disk(directory)

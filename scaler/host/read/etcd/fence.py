@@ -7,7 +7,6 @@ from typing import List, Tuple
 from scaler.host.common import Json
 from scaler.host.timeouts import scaled
 
-_PROBED_PORTS = {2380: "etcd", 6443: "kube-apiserver"}
 _CONNECT_SECONDS = 2
 
 
@@ -19,12 +18,13 @@ def _accepts(target: Tuple[str, int]) -> bool:
     return True
 
 
-def read(addresses: List[str]) -> Json:
+def read(addresses: List[str], api_port: int) -> Json:
     """Return the components that accept a connection from this host, for each address that has any."""
-    targets = [(address, port) for address in addresses for port in _PROBED_PORTS]
+    components = {2380: "etcd", api_port: "kube-apiserver"}
+    targets = [(address, port) for address in addresses for port in components]
     running: Json = {}
     with ThreadPoolExecutor(len(targets) or 1) as pool:
         for (address, port), accepts in zip(targets, pool.map(_accepts, targets)):
             if accepts:
-                running.setdefault(address, []).append(_PROBED_PORTS[port])
+                running.setdefault(address, []).append(components[port])
     return {"running": running}

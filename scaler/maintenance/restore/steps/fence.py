@@ -31,17 +31,19 @@ from scaler.nodes.fence import block
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.clients.ssh import Ssh
     from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
     from scaler.model.plans.step import Failures
+    from scaler.session.session import Session
 
 ETCD_SERVERS = "etcd-servers"
 
 
-def must_be_silent(ssh: Ssh, hosts: Sequence[Host], lost: Mapping[str, str]) -> None:
+def must_be_silent(clients: Session | StepContext, hosts: Sequence[Host], lost: Mapping[str, str]) -> None:
     """Raise PreflightError if one of ``hosts`` reaches a control plane at an address of the ``lost`` hosts."""
-    for name, found in on_each(hosts if lost else (), lambda host: etcd_data.running_at(ssh, host, lost)).items():
+    ssh, api_port = clients.ssh, clients.cluster.settings.api_server_port
+    results = on_each(hosts if lost else (), lambda host: etcd_data.running_at(ssh, host, lost, api_port))
+    for name, found in results.items():
         if isinstance(found, ScalerError):
             raise found
         for address, components in found.items():
@@ -77,7 +79,7 @@ class FenceLostHosts(NoUndo):
         fenced.write(context.cluster, addresses)
 
         def fence(host: Host) -> None:
-            block(context.ssh, host, addresses)
+            block(context, host, addresses)
             if host in masters and host.name not in restore.rebuilt and restore.way != "start":
                 urls = ",".join(client_url(each) for each in sorted(members, key=lambda each: each != host))
                 paths = installed_on(context, host).files[APISERVER]
@@ -89,7 +91,7 @@ class FenceLostHosts(NoUndo):
         _set_backends(context, masters)
         if len(answering := other_balancers(context, *restore.rebuilt)) < len(context.cluster.loadbalancers):
             _keep_vip(context, answering)
-        must_be_silent(context.ssh, members, restore.fenced)
+        must_be_silent(context, members, restore.fenced)
         return {}
 
 

@@ -82,7 +82,7 @@ class HaltControlPlane(NoUndo):
         """Stop the units; prove and stage the survivor's data again if it has changed."""
         restore = restore_of(context)
         members, masters = ([h for h in hosts if h.name in names] for names in (restore.members, restore.masters))
-        must_be_silent(context.ssh, members, restore.fenced)
+        must_be_silent(context, members, restore.fenced)
         before = on_all(members, lambda host: read_member(context, host))
         _must_still_be_safe(context, before)
 
