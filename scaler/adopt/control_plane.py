@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import USE_INSTALLER
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
@@ -91,7 +90,7 @@ def inspect(
                 "local-balancers-unknown",
                 f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
                 f"with the masters runs as a service on {host_list(without)}",
-                fix=f"{USE_INSTALLER}, or {_EXTERNAL}",
+                fix=f"move the nodes to a shared endpoint: scaler set-endpoint --vip ADDRESS; or {_EXTERNAL}",
             )
         elif direct:
             variables.append(Variable(name="local_balancer_on_masters", value=False, source="the masters' kubeconfigs"))

@@ -177,3 +177,19 @@ def test_a_file_that_was_replaced_is_the_same_link_or_has_its_owner_again(host: 
     assert (host / "link").read_text() == "new"
     asked(state="absent", pods=False)
     assert tree(host) == before
+
+
+@as_root
+def test_directories_get_their_owners_and_an_existing_one_gets_its_own_back(host: Path, asked: Any) -> None:
+    for name in ("mounted", "shared"):
+        (host / name).mkdir(mode=0o755)
+    before = tree(host)
+    of_user = {"owner": "daemon", "group": "daemon", "mode": "0750"}
+    of_root = {"owner": "root", "group": "root", "mode": "0711"}
+    owners = {f"{host}/mounted": of_user, f"{host}/new": of_user, f"{host}/shared": of_root, f"{host}/new/a": of_root}
+    for text in ("first", "second"):
+        assert asked(file(host / "new/a/x", text), state="present", owners=owners)["changed"]
+    found = {name: (each.owner(), stat.S_IMODE(each.stat().st_mode)) for name in owners for each in [host / name]}
+    assert list(found.values()) == [("daemon", 0o750), ("daemon", 0o750), ("root", 0o755), ("root", 0o711)]
+    asked(state="absent", pods=False)
+    assert tree(host) == before

@@ -101,6 +101,7 @@ class Judge:
         self.groups = yaml.safe_load((self.inventory / "hosts.yml").read_text())["all"]["children"]
         self.addresses = {name: str(host.address) for name, host in cluster.hosts.items()}
         self.running = {name for name, host in cluster.hosts.items() if host.running}
+        self.masters_have_roles = getattr(cluster, "layout", "") != "githubixx"
         self.name = f"judge-{secrets.token_hex(3)}"
 
     def problems(self) -> list[str]:
@@ -187,7 +188,7 @@ class Judge:
             of_kubeasz = labels.get("kubernetes.io/role") == "master"
             has_role = of_kubeasz or not ROLES.isdisjoint(labels)
             has_taint = of_kubeasz or not ROLES.isdisjoint(taints(node))
-            if has_role != (name in masters):
+            if has_role != (name in masters and self.masters_have_roles):
                 yield f"{name} has the wrong role: {labels}"
             if has_taint != (name in masters and not self.variables.get("master_is_worker")):
                 yield f"{name} has the wrong taints: {spec.get('taints')}"
@@ -224,8 +225,9 @@ class Judge:
         balancers = self.group("loadbalancers")
         if "local" in self.variables.get("loadbalancer", ""):
             balancers |= self.group("workers")
+        script = BACKENDS.replace("6443", str(self.variables.get("api_server_port", 6443)))
         for name in balancers & self.running:
-            lists = [line for line in self.ssh(name, BACKENDS).splitlines() if IPV4.search(line)]
+            lists = [line for line in self.ssh(name, script).splitlines() if IPV4.search(line)]
             if not lists:
                 yield f"no load balancer runs on {name}"
             for line in lists:

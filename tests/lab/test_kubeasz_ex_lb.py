@@ -39,7 +39,7 @@ def add_masters(cluster: Foreign) -> list[str]:
 
 
 def backends(cluster: Foreign, balancer: str) -> set[str]:
-    addresses = backend_lines.hosts(cluster.shell(balancer, f"cat {CONFIGURATION}"))
+    addresses = backend_lines.hosts(cluster.shell(balancer, f"cat {CONFIGURATION}"), 6443)
     return {name for name, host in cluster.hosts.items() if str(host.address) in addresses}
 
 

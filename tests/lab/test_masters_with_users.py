@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.lab.images import BUSYBOX_TAG
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout, build
 from scaler.lab.tools import wait_until
@@ -32,6 +33,17 @@ chgrp etcd /etc/kubernetes/controller/pki/cert-k8s-apiserver-etcd-key.pem
 chown etcd:root /var/lib/etcd
 systemctl daemon-reload
 """
+BALANCER = f"""\
+apiVersion: v1
+kind: Pod
+metadata: {{name: balancer, namespace: default}}
+spec:
+  hostNetwork: true
+  terminationGracePeriodSeconds: 0
+  containers:
+    - {{name: balancer, image: "{BUSYBOX_TAG}", command: [nc, -ll, -p, "6443", -e, nc, "%s", "{UNUSUAL_PORT}"]}}
+"""
+KUBELET_CONFIG = "/etc/kubernetes/worker/kubelet/kubelet-config.yaml"
 CONTROL_PLANE = "kube-apiserver kube-controller-manager kube-scheduler"
 OWNERS = """
 find /etc/kubernetes/controller /etc/etcd ! -name 'ca-*-key.pem' -printf '%p %u:%g %m\\n'
@@ -41,16 +53,22 @@ ACCOUNTS = "cat /etc/passwd /etc/group; stat -c '%U:%G %a' /var/lib/etcd /srv/au
 
 
 def change_by_hand(cluster: Foreign) -> None:
+    """Make the cluster like one of qist: another port, and a load balancer in a static pod on each node."""
+    address = cluster.hosts["m1"].address
     cluster.shell("m1", BY_HAND)
-    for name in ("m1", "n1"):
-        cluster.shell(name, f"find /etc/kubernetes -name kubeconfig | xargs sed -i s/:6443/:{UNUSUAL_PORT}/")
     path = Lab(NAME).root / build.KUBECONFIG
     path.write_text(path.read_text().replace(":6443", f":{UNUSUAL_PORT}"))
+    for name in ("m1", "n1"):
+        cluster.shell(name, "mkdir /etc/kubernetes/manifests")
+        cluster.hosts[name].exec(["tee", "/etc/kubernetes/manifests/balancer.yaml"], stdin=BALANCER % address)
+        cluster.shell(name, f"find /etc/kubernetes -name kubeconfig | xargs sed -i s/{address}:6443/127.0.0.1:6443/")
+        cluster.shell(name, f"echo 'staticPodPath: /etc/kubernetes/manifests' >> {KUBELET_CONFIG}")
     cluster.shell("m1", f"systemctl kill --signal=KILL kube-apiserver; systemctl restart {CONTROL_PLANE}")
-    ready = f"curl --silent --insecure https://{cluster.hosts['m1'].address}:{UNUSUAL_PORT}/readyz || true"
-    wait_until(lambda: cluster.shell("m1", ready) == "ok", "the API server is ready", timeout=120)
+    wait_until(lambda: f":{UNUSUAL_PORT} " in cluster.shell("m1", "ss -ltn"), "the API server listens", timeout=60)
     for name in ("m1", "n1"):
         cluster.shell(name, "systemctl restart kubelet kube-proxy")
+    pods = "kubectl --kubeconfig=/etc/kubernetes/worker/kubelet/kubeconfig get pod balancer-m1 2>&1 || true"
+    wait_until(lambda: "Running" in cluster.shell("m1", pods), "the load balancer runs", timeout=120, every=1)
 
 
 @pytest.fixture(scope="module", params=["as_the_roles", "changed_by_hand"])
@@ -64,7 +82,8 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         found.shell("m3", "useradd --uid 2000 k8s; mkdir /var/lib/etcd /srv/audit")
         code, result = found.adopt("prod", f"--kubeconfig={Lab(NAME).root / build.KUBECONFIG}", "--with-keys")
         assert code == 0, result
-        assert result["data"]["commands"]["add-master"]["obstacles"] == []
+        advice = [each["next"] for each in result["data"]["commands"]["add-master"]["obstacles"]]
+        assert advice == [naming("scaler set-endpoint --vip")] * (request.param == "changed_by_hand")
         found.put_on_standby("m2", "m3")
         yield found
 
@@ -95,6 +114,8 @@ def test_the_move_to_a_vip_keeps_the_owners(cluster: Foreign, of_reference: set[
     vip = str(cluster.hosts["m1"].address).rpartition(".")[0] + ".250"
     cluster.does("set-endpoint", "--vip", vip, "--yes")
     assert owners(cluster, "m1") == of_reference
+    servers = "find /etc/kubernetes -name kubeconfig | xargs grep -h server:"
+    assert "127.0.0.1" not in cluster.shell("n1", servers) + cluster.shell("m1", servers)
 
 
 def test_a_rollback_removes_the_accounts(cluster: Foreign, accounts_before: dict[str, str]) -> None:

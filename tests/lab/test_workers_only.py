@@ -1,4 +1,4 @@
-"""Workers on the clusters of guides whose masters scaler cannot change. Each test continues after the one before."""
+"""Workers on the clusters of guides that have one master. Each test continues after the one before."""
 
 from __future__ import annotations
 
@@ -71,11 +71,6 @@ def test_status_and_kubectl_work_on_both_routes(cluster: Foreign, tunnel: str) -
         ("m1", True)
     ]
     assert "n1" in routed.kubectl("get", "nodes")
-
-
-def test_the_refusal_of_a_master_says_what_to_change(cluster: Foreign) -> None:
-    flag = "--cluster-signing-cert-file" if cluster.layout is LabLayout.githubixx else "--trusted-ca-file"
-    assert failure(cluster, 4, "add-master", "n3", "--allow-even", "--plan") == naming(flag)
 
 
 def test_a_join_that_cannot_work_is_refused(cluster: Foreign) -> None:

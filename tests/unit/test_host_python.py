@@ -104,7 +104,8 @@ def test_a_script_runs_with_those_that_it_imports(
     (tmp_path / "json.py").write_text("raise SystemExit(9)")
     monkeypatch.chdir(tmp_path)
     # Larger than an argument may be.
-    request = {"marker": "/:" + "\u8282'\\" * 100_000} if function == "adopt.has_marker" else {}
+    request: dict[str, object] = {"marker": "/:" + "\u8282'\\" * 100_000} if function == "adopt.has_marker" else {}
+    request |= {"port": 6443} if function == "balancer.read" else {}
     result = host_script.run(ThisMachine(()), host("n1", 1), function, request)
     assert (result.status, result.err) == (0, "")
 

@@ -29,7 +29,7 @@ def with_server(settings: Settings, former: Collection[str], new: str) -> dict[P
     model = stored.read(directory, must_decrypt=True)
     clients = (SERVER.match(f"server: {each.server}") for each in (model.kubelet, model.kube_proxy) if each)
     # The workers may know the old endpoint by another name.
-    moving = {*former, *(_server(each) for each in clients if each and not _is_local(each[2], model, settings))}
+    moving = {*former, *(_server(each) for each in clients if each and not _stays(each, model, settings))}
 
     def move(found: re.Match[str]) -> str:
         line = found.string[: found.start()].rpartition("\n")[2]
@@ -54,6 +54,19 @@ def with_server(settings: Settings, former: Collection[str], new: str) -> dict[P
 
 def _server(found: re.Match[str]) -> str:
     return found[2].lower() + (found[3] or ":443")
+
+
+def is_unknown_balancer(settings: Settings, port: int) -> bool:
+    """Return whether ``port``, at an address that each node provides itself, is a load balancer unknown to scaler.
+
+    Such a static pod or IPVS rule would never get other masters, so its clients move to the endpoint.
+    """
+    return settings.masters_from_reference and settings.loadbalancer == "existing" and port == settings.local_api_port
+
+
+def _stays(server: re.Match[str], model: WorkerModel, settings: Settings) -> bool:
+    port = int(_server(server).rpartition(":")[2])
+    return _is_local(server[2], model, settings) and not is_unknown_balancer(settings, port)
 
 
 def _is_local(name: str, model: WorkerModel, settings: Settings) -> bool:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler.clients.probes.certificates import HostService
 from scaler.clients.ssh import host_script
+from scaler.install.reference.endpoint import is_unknown_balancer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback, join_host_port
 
@@ -79,17 +80,18 @@ class HostKubeconfigs(Value):
 
     def _stays(self, server: _Server, cluster: Cluster, host: Host, change: EndpointChange) -> bool:
         """Return whether ``server`` is the new endpoint, or depends on no other host."""
-        settings, own = cluster.settings, server.host in host.aliases
-        if server.endpoint == change.new or (
-            own
-            and server.port == settings.api_server_port
-            and any(host.name == master.name for master in cluster.masters)
-        ):
+        settings, addresses = cluster.settings, self.resolved.get(server.host, ())
+        is_master = any(host.name == master.name for master in cluster.masters)
+        at_api_port = is_master and server.port == settings.api_server_port
+        if server.endpoint == change.new or (at_api_port and server.host in host.aliases):
             return True
+        is_own_server = at_api_port and any(is_loopback(each) or each in host.aliases for each in addresses)
+        if not is_own_server and is_unknown_balancer(settings, server.port):
+            return False
         services = [ip_network(each) for each in settings.service_networks]
         return server.endpoint != change.old and any(
             is_loopback(address) or address in host.aliases or any(ip_address(address) in each for each in services)
-            for address in self.resolved.get(server.host, ())
+            for address in addresses
         )
 
 

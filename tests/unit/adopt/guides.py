@@ -289,5 +289,5 @@ class Hosts(FakeSsh):
         return {"named": list(files), "files": files}
 
     def _balancer(self, name: str, _: Json) -> Json:
-        running = {"unit": "lb.service", "files": {"/lb.conf": f"server {M1}:6443;"}, "check": []}
+        running = {"unit": "lb.service", "files": {"/lb.conf": f"server {M1}:{self.guide.port};"}, "check": []}
         return {"running": [{**running, "reload": self.guide.reload}] * (name in self.guide.balancers)}

@@ -89,25 +89,27 @@ MMUMSHAD = Guide(
 )
 GITHUBIXX = Guide("1.34.1", "ipvs", "cilium", server=f"{M1}:6443", balancers=(), user="k8s", signer="/ssl/api.pem")
 KEYS, BY_HAND = ("--with-keys",), ("node_pod_cidr", "routes")
+MOVE = "scaler set-endpoint --vip"
 
 ROWS = {
     "kubeasz 2.2": Row(replace(KUBEASZ_OLD, version="1.20.1", balancers=WORKERS, masters_server=f"{M1}:6443")),
     "kubeasz 3.1": Row(KUBEASZ_OLD),
     "kubeasz 3.6": Row(KUBEASZ),
     "kubeasz 3.7": Row(replace(KUBEASZ, version="1.36.2", proxy="nftables")),
+    "kubeasz at another port": Row(replace(KUBEASZ, port=5443)),
     "cby 1.28": Row(CBY, options=KEYS),
     "cby 1.36": Row(replace(CBY, version="1.36.0"), options=KEYS),
     "ansible-install-k8s 1.22": Row(OPT, options=KEYS),
     "ansible-install-k8s 1.25": Row(replace(OPT, version="1.25.4"), options=KEYS),
     "k8s-ha-install": Row(replace(OPT, version="1.20.0", proxy="ipvs", pods="172.16.0.0/12"), options=KEYS),
     "kubeasy": Row(replace(OPT, version="1.27.3", network=FLANNEL, docker=False, server=f"{VIP}:8443"), options=KEYS),
-    "qist": Row(QIST, add_master=("5443", "127.0.0.1:6443", "root")),
-    "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443",)),
+    "qist": Row(QIST, add_master=("127.0.0.1:6443", MOVE)),
+    "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443", MOVE)),
     "the hard way 1.21": Row(HARD_WAY, BY_HAND, ("external",)),
     "the hard way 1.32": Row(HARD_WAY_2025, add_master=("certificate", M1, "TLS", "--cert-file", "--etcd-servers")),
     "mmumshad": Row(MMUMSHAD, options=("--reference=n1", f"--loadbalancer={LB}")),
     "the harder way": Row(HARDER_WAY, BY_HAND, ("external",)),
-    "githubixx": Row(GITHUBIXX, add_master=("/ssl/api.pem", "--cluster-signing-key-file", "root")),
+    "githubixx": Row(GITHUBIXX, options=KEYS),
 }
 
 

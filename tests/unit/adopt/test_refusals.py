@@ -71,7 +71,7 @@ def test_refresh_reports_no_outdated_refusal(start: Any, tmp_path: Path) -> None
 def test_a_command_names_the_obstacle_of_today(start: Any) -> None:
     start(BY_NAME)
     adopt()
-    start(replace(BY_NAME, port=7443))
+    start(replace(BY_NAME, server="127.0.0.1:7443"))
     error = scaler("add-master", f"n3={N3}", "--cluster=prod", "--allow-even", "--plan", exit_code=4)
     assert error["message"] == naming("7443")
 
@@ -92,10 +92,10 @@ def test_unknown_load_balancers_do_not_keep_a_lost_master(start: Any, tmp_path: 
     assert refusal(tmp_path, "remove-master") == ""
 
 
-def test_a_missing_signer_refuses_only_new_masters(start: Any, tmp_path: Path) -> None:
+def test_a_missing_signer_refuses_no_command(start: Any, tmp_path: Path) -> None:
     start(replace(KUBEASZ, signer="/ssl/etcd-ca.pem", own_etcd_ca=True))
     adopt()
-    assert sorted(reading.read(tmp_path / "prod").settings.refused_commands) == ["add-master", "replace-master"]
+    assert reading.read(tmp_path / "prod").settings.refused_commands == {}
 
 
 @pytest.mark.parametrize("dead", [False, True])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 import socket
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 import yaml
@@ -34,13 +34,14 @@ def kubeconfig(*servers: str) -> dict[str, object]:
     return {"clusters": [{"name": str(n), "cluster": {"server": each}} for n, each in enumerate(servers)]}
 
 
-def move(directory: Path, text: str, *, service: str = "kubelet", master: bool = False) -> str:
+def move(directory: Path, text: str, *, service: str = "kubelet", master: bool = False, **settings: object) -> str:
     path, records = directory / "kubeconfig", str(directory / "records")
     path.write_bytes(text.encode())
     services = {service: {"unit": f"{service}.service", "started": 1}}
     found = HostKubeconfigs.model_validate(read_files({service: [str(path)]}, records) | {"services": services})
     edits = [
-        each.model_dump() for each in found.edits(context.cluster(directory), MASTER if master else WORKER, CHANGE)
+        each.model_dump()
+        for each in found.edits(context.cluster(directory, **settings), MASTER if master else WORKER, CHANGE)
     ]
     # A command whose answer is lost runs twice.
     for _ in range(2):
@@ -71,6 +72,25 @@ def test_a_server_moves_if_it_depends_on_another_host(
 ) -> None:
     for master, moves in ((False, on_worker), (True, on_master)):
         moved = move(tmp_path, yaml.safe_dump(kubeconfig(server)), master=master)
+        assert yaml.safe_load(moved) == kubeconfig(NEW if moves else server)
+
+
+@pytest.mark.parametrize(
+    ("server", "settings", "on_worker", "on_master"),
+    [
+        ("https://127.0.0.1:6443", {"api_server_port": 5443}, True, True),
+        ("https://127.0.0.1:6443", {}, True, False),
+        ("https://10.96.0.3:6443", {}, True, True),
+        ("https://10.96.0.1:443", {}, False, False),
+        ("https://127.0.0.1:6443", {"api_server_port": 5443, "loadbalancer": "existing-local"}, False, False),
+    ],
+)
+def test_the_clients_of_a_local_load_balancer_move_unless_scaler_updates_it(
+    tmp_path: Path, server: str, settings: dict[str, Any], *, on_worker: bool, on_master: bool
+) -> None:
+    adopted: dict[str, Any] = {"masters_from_reference": True, "loadbalancer": "existing", **settings}
+    for master, moves in ((False, on_worker), (True, on_master)):
+        moved = move(tmp_path, yaml.safe_dump(kubeconfig(server)), master=master, **adopted)
         assert yaml.safe_load(moved) == kubeconfig(NEW if moves else server)
 
 

@@ -1,15 +1,18 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 
 import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from scaler.errors import PreflightError
-from scaler.model.backend_lines import backends, with_backends
+from scaler.model import backend_lines
 from tests.unit.model.configurations import ADDRESSES, Configuration, configurations, some_masters
 
+backends = partial(backend_lines.backends, port=6443)
+with_backends = partial(backend_lines.with_backends, port=6443)
 ONE = {"m1": "10.0.0.1"}
 TWO = {**ONE, "m2": "10.0.0.2"}
 OTHERS = "\nbackend another-cluster\n server x 10.9.0.1:6443\nlisten ingress\n server m1 10.0.0.1:30080\n"
@@ -107,3 +110,15 @@ def test_adding_and_removing_masters_gives_the_same_bytes(old: Configuration, ne
     assert set(backends(aside, both)) == set(list(both.values())[1:])
     assert with_backends(aside, both, both) == text
     assert with_backends(text, both, old.masters) == old.text
+
+
+@pytest.mark.parametrize(
+    "server", ["server a 10.0.0.1:{}", "server 10.0.0.1:{};", "real_server 10.0.0.1 {} {{\n weight 1\n}}"]
+)
+def test_only_servers_at_the_port_of_the_api_are_backends(server: str) -> None:
+    section = "virtual_server 10.0.0.9 1 {{\n{}\n}}\n" if "real" in server else "upstream a {{\n{}\n}}\n"
+    section = "backend a\n{}\n" if " a " in server else section
+    other, api = (section.format(server.format(port)) for port in (6443, 5443))
+    text = with_backends(other + api, ONE, TWO, port=5443)
+    assert text.startswith(other)
+    assert (backends(text, TWO, port=5443), backends(text, TWO)) == (["10.0.0.1", "10.0.0.2"], ["10.0.0.1"])

@@ -33,7 +33,7 @@ def test_an_edited_load_balancer_gets_the_new_masters(edited: Configuration, wan
     last = rendered(edited.masters)
     text = keep_edits(edited.text, last, rendered(wanted), "backends")
     assert text is not None
-    assert sorted(backends(text, wanted)) == sorted(wanted.values())
+    assert sorted(backends(text, wanted, port=6443)) == sorted(wanted.values())
     assert [line for line in text.split("\n") if line in edited.others] == edited.others
     assert keep_edits(edited.text, last, last, "backends") == edited.text
 
@@ -44,7 +44,7 @@ def test_the_masters_are_found_in_each_template(file: str) -> None:
     line = next(line for line in last.splitlines(keepends=True) if "server" in line and "10.0.0.1:6443" in line)
     new = last.replace(line, line + line.replace("m1", "m2").replace("0.1:", "0.2:"))
     text = keep_edits(last + "# mine\n", last, new, "backends") or ""
-    assert (backends(text, {}, "masters"), text.endswith("# mine\n")) == (["10.0.0.1", "10.0.0.2"], True)
+    assert (backends(text, {}, "masters", port=6443), text.endswith("# mine\n")) == (["10.0.0.1", "10.0.0.2"], True)
 
 
 def test_a_sites_section_for_one_master_is_not_changed() -> None:

@@ -43,7 +43,7 @@ backend api
 
 
 def find(text: str) -> list[frontends.Frontend]:
-    return frontends.find(text, backend_lines.section_names(text, {"m1": "10.0.0.1"}))
+    return frontends.find(text, backend_lines.section_names(text, {"m1": "10.0.0.1"}, 6443))
 
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])

@@ -60,8 +60,8 @@ def test_the_fence_is_a_unit_that_is_enabled_and_removed(tmp_path: Path) -> None
     sandbox.stand_in("systemctl")
     unit = tmp_path / "etc/systemd/system/scaler-fence.service"
     unit.parent.mkdir()
-    sandbox.change("etcd.fence.block", addresses=["192.0.2.1"])
-    assert "-I INPUT -s 192.0.2.1" in unit.read_text()
+    sandbox.change("etcd.fence.block", addresses=["192.0.2.1"], api_port=5443)
+    assert "-I INPUT -s 192.0.2.1 -p tcp --dport 5443:5443" in unit.read_text()
     assert sandbox.calls()[-2:] == ["daemon-reload", f"enable --now {unit.name}"]
-    sandbox.change("etcd.fence.block", addresses=[])
+    sandbox.change("etcd.fence.block", addresses=[], api_port=5443)
     assert (unit.exists(), sandbox.calls()) == (False, [f"disable --now {unit.name}", "daemon-reload"])

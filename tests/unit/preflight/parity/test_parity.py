@@ -7,6 +7,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
+import trustme
 
 from scaler.host.read import parity
 from scaler.preflight.parity import setups
@@ -77,3 +78,35 @@ def test_a_digest_ignores_comments_and_line_ends_and_nothing_else(seed: int) -> 
     assert digests(saved) == digests("\n".join(lines))
     lines[rng.randrange(len(lines))] += "x"
     assert digests(saved) != digests("\n".join(lines))
+
+
+def master_that_signs_with(number: int, certificate: bytes, flag: str) -> setups.Setup:
+    """Return a master whose controller manager has the API server's certificate in ``flag``."""
+    processes = {
+        "kube-apiserver": setups.Invocation(argv=("a", "--tls-cert-file=/api.pem", "--tls-private-key-file=/api.key")),
+        "kube-controller-manager": setups.Invocation(
+            argv=("c", f"{flag}=/api.pem", "--cluster-signing-key-file=/api.key")
+        ),
+    }
+    files = {
+        "/api.pem": setups.FileDigests(digests=(str(number),) * 2, certificates=certificate.decode()),
+        "/api.key": setups.FileDigests(digests=(str(number),) * 2),
+    }
+    return setups.Setup(host(f"m{number}", number), setups.ControlPlaneSettings(processes=processes, files=files))
+
+
+@pytest.mark.parametrize(
+    ("is_ca", "flag", "differing"),
+    [
+        (False, "--cluster-signing-cert-file", []),
+        (False, "--root-ca-file", ["--root-ca-file"]),
+        (True, "--cluster-signing-cert-file", ["--cluster-signing-cert-file", "--cluster-signing-key-file"]),
+    ],
+)
+def test_a_signer_may_differ_only_if_it_is_the_hosts_own_certificate_and_no_ca(
+    flag: str, differing: list[str], *, is_ca: bool
+) -> None:
+    ca = trustme.CA()
+    certificate = ca.cert_pem if is_ca else ca.issue_cert("api.example").cert_chain_pems[0]
+    one, other = (master_that_signs_with(number, certificate.bytes(), flag) for number in (1, 2))
+    assert [each.setting for each in Comparison([one, other]).differences(one, other)] == differing
