@@ -69,6 +69,9 @@ def change_by_hand(cluster: Foreign) -> None:
         cluster.shell(name, "systemctl restart kubelet kube-proxy")
     pods = "kubectl --kubeconfig=/etc/kubernetes/worker/kubelet/kubeconfig get pod balancer-m1 2>&1 || true"
     wait_until(lambda: "Running" in cluster.shell("m1", pods), "the load balancer runs", timeout=120, every=1)
+    # An API server corrects the addresses of its Service, but not their port.
+    delete = ["kubectl", "--kubeconfig=/dev/stdin", "delete", "endpoints,endpointslices", "kubernetes"]
+    cluster.hosts["m1"].exec(delete, stdin=path.read_text())
 
 
 @pytest.fixture(scope="module", params=["as_the_roles", "changed_by_hand"])
@@ -79,7 +82,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         # On m2, the numbers of the accounts are taken. m3 has one of the users, and directories of root.
         for user in ("k8s", "etcd"):
             found.shell("m2", f"useradd --system --uid {found.shell('m1', f'id -u {user}').strip()} not-{user}")
-        found.shell("m3", "useradd --uid 2000 k8s; mkdir /var/lib/etcd /srv/audit")
+        found.shell("m3", "useradd --uid 2000 k8s; mkdir -p /var/lib/etcd /srv/audit")
         code, result = found.adopt("prod", f"--kubeconfig={Lab(NAME).root / build.KUBECONFIG}", "--with-keys")
         assert code == 0, result
         advice = [each["next"] for each in result["data"]["commands"]["add-master"]["obstacles"]]
@@ -124,7 +127,7 @@ def test_a_rollback_removes_the_accounts(cluster: Foreign, accounts_before: dict
         f"mkdir -p $(dirname {condition}); printf '[Service]\\nExecStartPre=/bin/false\\nRestart=no\\n' > {condition}"
     )
     with planted(cluster, "m3", fault, f"rm {condition}; systemctl daemon-reload"):
-        assert failure(cluster, 1, "add-master", "m3", "--allow-even", "--yes") == naming("kube-apiserver")
+        assert failure(cluster, 9, "add-master", "m3", "--allow-even", "--yes") == naming("kube-apiserver")
     assert cluster.shell("m3", ACCOUNTS) == accounts_before["m3"]
 
 
