@@ -122,8 +122,7 @@ def _check_routes(_: Session, workers: Workers) -> None:
         raise PreflightError(
             "new nodes would get no routes to pods and fail their smoke test: only static routes are copied, and "
             f"{model.reference} has none",
-            hint="route the pod CIDR of each new host in your network before the host joins; if this cluster was "
-            "created with scaler, use its original inventory, which installs pod-routes.service",
+            hint="route the pod CIDR of each new host in your network before the host joins",
         )
 
 

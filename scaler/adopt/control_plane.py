@@ -21,7 +21,7 @@ from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.network.load_balancers import in_place
 from scaler.pki.alike import key_of
-from scaler.session.refused_commands import ENDPOINT_ON_MASTER, UNKNOWN_BALANCERS
+from scaler.session.refused_commands import ENDPOINT_ON_MASTER, UNKNOWN_BALANCERS, UNKNOWN_LOCAL_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -88,7 +88,7 @@ def inspect(
         variables.append(Variable(name="local_api_port", value=local[0][1], source="the kubelets' kubeconfig"))
         if without:
             refusal = Finding.action(
-                "local-balancers-unknown",
+                UNKNOWN_LOCAL_BALANCERS,
                 f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
                 f"with the masters runs as a service on {host_list(without)}",
                 fix=f"move the nodes to a shared endpoint: scaler set-endpoint --vip ADDRESS; or {_EXTERNAL}",

@@ -19,6 +19,7 @@ PLAIN_ETCD = "etcd-without-tls"
 LACKS_ADDRESS = "certificate-lacks-address"
 ENDPOINT_ON_MASTER = "endpoint-names-master"
 UNKNOWN_BALANCERS = "balancers-unknown"
+UNKNOWN_LOCAL_BALANCERS = "local-balancers-unknown"
 
 
 def must_be_possible(cluster: Cluster, command: str) -> None:

@@ -8,7 +8,8 @@ from pathlib import Path
 BASIC = ("access", "control_plane", "init", "lab", "runs", "setup", "status", "verify", "workers")
 # The parts that run the commands of each other feature, by its folder in scaler/.
 PARTS = {
-    "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "
+    "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters adopt_own apply_adopted "
+    "bastion_adopted certs "
     "endpoint_faults first_master_off grown_kubeasz growth guides host_kinds in_use ipvs_and_ipip kubeasz_ex_lb "
     "kubespray master_clients master_routes masters_with_users old_python own_ca rejoin_adopted restore restore_calico "
     "restore_etcd_hosts restore_nodes restore_snapshot set_endpoint team_inventory traffic_adopted two_networks "

@@ -13,6 +13,7 @@ from scaler.lab.tools import wait_until
 from tests.lab.adopted import failure, members, planted
 from tests.lab.foreign import NAME, Foreign, started
 from tests.lab.judge import assert_cluster_works
+from tests.lab.restores import allow_etcdutl
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -113,12 +114,8 @@ def assert_owners_stay(cluster: Foreign, of_reference: set[str]) -> None:
         assert sorted(users) == ["etcd", "k8s", "k8s", "k8s"]
 
 
-def test_the_move_to_a_vip_keeps_the_owners(cluster: Foreign, of_reference: set[str]) -> None:
-    vip = str(cluster.hosts["m1"].address).rpartition(".")[0] + ".250"
-    cluster.does("set-endpoint", "--vip", vip, "--yes")
-    assert owners(cluster, "m1") == of_reference
-    servers = "find /etc/kubernetes -name kubeconfig | xargs grep -h server:"
-    assert "127.0.0.1" not in cluster.shell("n1", servers) + cluster.shell("m1", servers)
+def vip(cluster: Foreign) -> str:
+    return "--vip=" + str(cluster.hosts["m1"].address).rpartition(".")[0] + ".250"
 
 
 def test_a_rollback_removes_the_accounts(cluster: Foreign, accounts_before: dict[str, str]) -> None:
@@ -127,14 +124,18 @@ def test_a_rollback_removes_the_accounts(cluster: Foreign, accounts_before: dict
         f"mkdir -p $(dirname {condition}); printf '[Service]\\nExecStartPre=/bin/false\\nRestart=no\\n' > {condition}"
     )
     with planted(cluster, "m3", fault, f"rm {condition}; systemctl daemon-reload"):
-        assert failure(cluster, 9, "add-master", "m3", "--allow-even", "--yes") == naming("kube-apiserver")
+        assert failure(cluster, 9, "add-master", "m3", "--allow-even", vip(cluster), "--yes") == naming(
+            "kube-apiserver"
+        )
     assert cluster.shell("m3", ACCOUNTS) == accounts_before["m3"]
 
 
 def test_new_masters_get_the_users_owners_and_modes(cluster: Foreign, of_reference: set[str]) -> None:
-    assert cluster.does("add-master", "m2", "m3", "--yes")["added"] == ["m2", "m3"]
+    assert cluster.does("add-master", "m2", "m3", vip(cluster), "--yes")["added"] == ["m2", "m3"]
     assert members(cluster)[0] == ["m1", "m2", "m3"]
     assert_owners_stay(cluster, of_reference)
+    for name in ("m1", "m2", "n1"):
+        assert "127.0.0.1" not in cluster.shell(name, "find /etc/kubernetes -name kubeconfig | xargs grep server:")
     assert_cluster_works(cluster)
 
 
@@ -147,6 +148,7 @@ def test_a_renewal_keeps_the_owners(cluster: Foreign, of_reference: set[str]) ->
 
 
 def test_a_restore_keeps_the_owners(cluster: Foreign, of_reference: set[str]) -> None:
+    allow_etcdutl(cluster.home / "prod")
     snapshot = cluster.does("snapshot")["snapshot"]
     cluster.does("restore", f"--snapshot={snapshot}", "--yes")
     assert_owners_stay(cluster, of_reference)

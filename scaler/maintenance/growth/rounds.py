@@ -140,7 +140,7 @@ class Growth:
         if moves_etcd:
             removed.add(refused_commands.PLAIN_ETCD)
         if self.request.endpoint:
-            removed.add(refused_commands.UNKNOWN_BALANCERS)
+            removed |= {refused_commands.UNKNOWN_BALANCERS, refused_commands.UNKNOWN_LOCAL_BALANCERS}
         refusals.refuse(cluster, _COMMAND, [each for each in obstacles if each.cause not in removed])
         if self.request.endpoint:
             return
