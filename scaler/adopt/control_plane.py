@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import USE_INSTALLER
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
@@ -22,7 +21,7 @@ from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.network.load_balancers import in_place
 from scaler.pki.alike import key_of
-from scaler.session.refused_commands import ENDPOINT_ON_MASTER, UNKNOWN_BALANCERS
+from scaler.session.refused_commands import ENDPOINT_ON_MASTER, UNKNOWN_BALANCERS, UNKNOWN_LOCAL_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -61,7 +60,8 @@ def inspect(
     hosts = {host.name: host_of(host.name, host.address) for host in snapshot.hosts} | {
         host.name: host for host in named
     }
-    results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
+    port = api_server_port(snapshot.masters[0])
+    results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters, port))
     files = {name: found[0][1] for name, found in results.items() if found and not isinstance(found, ScalerError)}
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
     nodes = [host for host in snapshot.hosts if (unit := host.unit("kubelet")) and unit.api]
@@ -88,10 +88,10 @@ def inspect(
         variables.append(Variable(name="local_api_port", value=local[0][1], source="the kubelets' kubeconfig"))
         if without:
             refusal = Finding.action(
-                "local-balancers-unknown",
+                UNKNOWN_LOCAL_BALANCERS,
                 f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
                 f"with the masters runs as a service on {host_list(without)}",
-                fix=f"{USE_INSTALLER}, or {_EXTERNAL}",
+                fix=f"move the nodes to a shared endpoint: scaler set-endpoint --vip ADDRESS; or {_EXTERNAL}",
             )
         elif direct:
             variables.append(Variable(name="local_balancer_on_masters", value=False, source="the masters' kubeconfigs"))

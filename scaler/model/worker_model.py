@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 import yaml
 from pydantic import AfterValidator, Field
 
+from scaler.host.static_routes import ROUTED_UNITS
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.model import backend_lines
 from scaler.model.base import Value
+from scaler.model.endpoints import API_SERVER_PORT
 from scaler.model.state import Taint
 
 if TYPE_CHECKING:
@@ -127,6 +129,7 @@ class ControlPlane(Value):
     # The masters have static routes to pods, although they are no nodes.
     needs_routes: bool = False
     certificate_days: int = Field(default=365, ge=0, le=1_000_000)
+    api_port: int = API_SERVER_PORT
 
 
 class WorkerModel(Value):
@@ -166,7 +169,8 @@ class WorkerModel(Value):
     @property
     def lacks_routes(self) -> bool:
         """Whether each node has a pod CIDR, and neither a unit nor a DaemonSet sets the routes to the others."""
-        return self.uses("pod_cidr") and not self.uses("peer_ip") and not self.control_plane.network_daemonset
+        has_daemon = self.control_plane.network_daemonset or ROUTED_UNITS[0] in self.units
+        return self.uses("pod_cidr") and not self.uses("peer_ip") and not has_daemon
 
     @property
     def has_static_pods(self) -> bool:
@@ -220,11 +224,11 @@ class WorkerModel(Value):
 
     def with_masters(self, masters: Mapping[str, str]) -> WorkerModel:
         """Return the model whose local load balancer has ``masters``, which are addresses by name."""
-        texts = {}
+        texts, port = {}, self.control_plane.api_port
         for path, text in self.texts.items():
             # Each present backend counts as a master, so it is removed unless ``masters`` has it.
-            present = {host: host for host in backend_lines.hosts(text)}
-            texts[path] = backend_lines.with_backends(text, {**present, **masters}, masters)
+            present = {host: host for host in backend_lines.hosts(text, port)}
+            texts[path] = backend_lines.with_backends(text, {**present, **masters}, masters, port=port)
         return self.model_copy(update={"texts": texts})
 
     def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:

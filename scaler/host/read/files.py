@@ -5,13 +5,10 @@ kubeconfig is reported by its client certificate and its server URL.
 """
 
 import base64
-import contextlib
 import functools
 import glob
-import grp
 import ipaddress
 import os
-import pwd
 import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -32,7 +29,8 @@ from scaler.host.common import (
     read_bytes,
 )
 from scaler.host.disk import is_replaceable
-from scaler.host.static_routes import UNIT, read_gateways
+from scaler.host.read import permissions
+from scaler.host.static_routes import ROUTED_PROGRAM, ROUTED_UNITS, UNIT, read_gateways
 from scaler.host.unit_files import parse_unit
 
 # Programs have hundreds of megabytes; they are read while the search continues.
@@ -170,15 +168,6 @@ def enabled_services() -> Iterator[Tuple[str, str]]:
         yield os.path.basename(unit), uncommented("\n".join([text, *scripts]))
 
 
-def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
-    """Yield the paths that do not belong to root, each with USER:GROUP."""
-    for path in paths:
-        with contextlib.suppress(KeyError, OSError):
-            status = os.stat(path)
-            if status.st_uid or status.st_gid:
-                yield path, "%s:%s" % (pwd.getpwuid(status.st_uid).pw_name, grp.getgrgid(status.st_gid).gr_name)
-
-
 class Collector:
     """The units, files and programs that were found so far."""
 
@@ -264,6 +253,8 @@ class Collector:
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))
         secret = is_kubeconfig or "\0" in text or len(text) == MAX_CONFIG_BYTES or has_secret(text)
         secret = secret or bool(re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path)))
+        # scaler's own program only names the fields of credentials.
+        secret = secret and not (os.path.basename(path) == ROUTED_PROGRAM and ROUTED_UNITS[0] in self.units)
         self.files[path] = {
             "mode": "%04o" % (os.stat(path).st_mode & 0o777),
             "text": None if secret and not self.secrets else text,
@@ -319,8 +310,11 @@ class Collector:
         for directory in CNI_DIRECTORY.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
         for name, text in enabled_services():
-            if name != UNIT and any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text)):
+            has_routes = any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text))
+            if name in ROUTED_UNITS or (has_routes and name != UNIT):
                 self.add_unit(name)
+        if ROUTED_UNITS[0] in self.units:
+            self.add("/etc/systemd/networkd.conf.d/90-pod-routes.conf")
 
     def add_tuning(self) -> None:
         for path in sorted(path for directory in TUNING for path in glob.glob(directory + "/*.conf")):
@@ -350,12 +344,19 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
         for path in glob.glob(pattern):
             collector.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
+    places = [*collector.files, *collector.directories]
+    # A node's model has only the owners of its own paths.
+    if not collector.of_node:
+        places = sorted(set(permissions.with_parents([*places, *collector.programs])))
     return dict(
         {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "digests")},
         programs={path: found.result() for path, found in collector.programs.items() if found},
         units=sorted(collector.units, key=started_last.__contains__),
         directories=sorted(collector.directories),
-        owners=dict(owners([*collector.files, *collector.directories])),
+        owners=permissions.owners(places),
+        directory_modes=permissions.directory_modes(places),
+        with_acl=list(filter(permissions.has_acl, places)),
+        accounts={name: permissions.account_of(each) for name, each in running.items() if not collector.of_node},
         commands={name: command(each) for name, each in running.items()},
         read_only=[path for path in collector.files if not is_replaceable(path)],
         hosts=text_of("/etc/hosts"),

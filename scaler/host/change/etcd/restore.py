@@ -5,6 +5,7 @@ import fcntl
 import hashlib
 import json
 import os
+import pwd
 import shutil
 import subprocess
 import tarfile
@@ -261,9 +262,18 @@ def stage(
     return {}
 
 
+def _owner(place: Place) -> str:
+    """Return the owner for chown: that of the data directory if it is the member's, and else the member's user."""
+    found = os.stat(place["data"])
+    with contextlib.suppress(KeyError):
+        if place["user"] in ("root", str(found.st_uid), pwd.getpwuid(found.st_uid).pw_name):
+            return "%d:%d" % (found.st_uid, found.st_gid)
+    return place["user"] + ":"
+
+
 def _hand_over(place: Place) -> None:
     """Put the restored files on their disks, and give them to the member's user."""
-    owner = place["user"] + ":"
+    owner = _owner(place)
     _run("chown", owner, place["data"])
     for directory in swaps(place):
         move_to_its_disk(directory)
