@@ -164,6 +164,10 @@ def _check_reference(session: Session, group: Group) -> None:
     if errors := [each for each in results if isinstance(each, ScalerError)]:
         raise _RefusalError("\n".join(each.message for each in errors), hint=errors[0].hint)
     parts = [each for each in results if isinstance(each, master.Part)]
+    # add-master moves a single member itself.
+    is_single = cluster.has_stacked_etcd and len(cluster.masters) == 1
+    if not is_single and (error := catch_error(partial(master.must_serve_other_hosts, parts))):
+        raise _RefusalError(error.message, hint=error.hint)
     master_credentials.must_have_ca_keys(parts, directory, [*map(user_files.read_text, directory.glob("*.key"))])
 
 

@@ -12,7 +12,7 @@ from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
-from scaler.session.refused_commands import CONTROL_PLANE, LACKS_ADDRESS, PLAIN_ETCD, as_lines
+from scaler.session.refused_commands import CONTROL_PLANE, ENDPOINT_ON_MASTER, LACKS_ADDRESS, PLAIN_ETCD, as_lines
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -36,6 +36,12 @@ class Command(Value):
     def why(self) -> str:
         """The obstacles as text, or else the note."""
         return self.refusal.replace("\n", "; ") or self.note
+
+    @property
+    def removes_obstacles(self) -> bool:
+        """Whether the command itself removes all its obstacles, once it is given an endpoint."""
+        causes = {each.cause for each in self.obstacles}
+        return self.name == "add-master" and bool(causes) and causes <= {PLAIN_ETCD, LACKS_ADDRESS, ENDPOINT_ON_MASTER}
 
     @property
     def refusal(self) -> str:
@@ -102,16 +108,19 @@ def _command(name: str, obstacles: list[Finding], note: str = "") -> Command:
 
 
 def _plain_etcd_obstacle(snapshot: ClusterReading, member: HostReading) -> Finding:
-    fix = "it gets TLS when masters are added: scaler add-master HOST HOST"
-    if [host.name for host in (*snapshot.etcd, *snapshot.masters)] != [member.name, member.name]:
-        fix = (
-            "give each member --cert-file, --key-file, --trusted-ca-file and the same for peers, from a CA of its own; "
-            f"let it listen at and advertise URLs like https://{member.address}:2379 and :2380 "
-            "(etcdctl member update); "
-            "set --etcd-servers, --etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; "
-            "then set etcd_client as this prints it: scaler adopt --refresh"
+    message = f"etcd on {member.name} runs without TLS"
+    if [host.name for host in (*snapshot.etcd, *snapshot.masters)] == [member.name, member.name]:
+        return Finding.action(
+            PLAIN_ETCD, message, fix="it gets TLS when masters are added: scaler add-master HOST HOST"
         )
-    return Finding.action(PLAIN_ETCD, f"etcd on {member.name} runs without TLS", fix=fix)
+    return Finding.action(
+        "etcd-without-tls",
+        message,
+        fix="give each member --cert-file, --key-file, --trusted-ca-file and the same for peers, from a CA of its own; "
+        f"let it listen at and advertise URLs like https://{member.address}:2379 and :2380 (etcdctl member update); "
+        "set --etcd-servers, --etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; "
+        "then set etcd_client as this prints it: scaler adopt --refresh",
+    )
 
 
 def _restore_obstacles(snapshot: ClusterReading) -> list[Finding]:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 # The commands that change masters or etcd members.
 CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
 # The causes of the obstacles that add-master removes itself.
-PLAIN_ETCD = "etcd-without-tls"
+PLAIN_ETCD = "single-member-without-tls"
 LACKS_ADDRESS = "certificate-lacks-address"
 ENDPOINT_ON_MASTER = "endpoint-names-master"
 UNKNOWN_BALANCERS = "balancers-unknown"

@@ -43,7 +43,7 @@ AFTER_PROMOTION = [
 
 
 def hard_way(home: Path) -> Iterator[Foreign]:
-    with started(LabLayout.hard_way_2025, home, ["--workers=2"], ["--masters=3", "--workers=3"]) as found:
+    with started(LabLayout.hard_way_2025, home, ["--workers=3"], ["--masters=3"]) as found:
         code, result = found.adopt("prod")
         assert code == 0, result
         yield found

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from scaler.adopt.service import Adopted
     from scaler.model.inventory import Cluster
 
+_STATES = ("work", "not yet", "refused")
+
 
 def data(found: Adopted) -> dict[str, Any]:
     """Return the result for programs."""
@@ -64,12 +66,20 @@ def show(found: Adopted) -> None:
     paragraph(out(), f"\nThe inventory is in {found.directory}\nNext: scaler status")
 
 
+def _state_of(command: Command) -> tuple[str, str]:
+    """Return one of ``_STATES``, and a note."""
+    if command.removes_obstacles:
+        return "work", "it removes its obstacles itself"
+    if not command.obstacles:
+        return "work", command.note
+    return ("not yet" if command.supported else "refused"), ""
+
+
 def _command_lines(commands: Sequence[Command]) -> Iterator[str]:
     """Yield the commands by their state, then each obstacle once."""
     states, obstacles = dict[tuple[str, str], list[str]](), dict[tuple[str, str], list[str]]()
-    for each in sorted(commands, key=lambda each: (not each.supported, bool(each.obstacles))):
-        state = ("not yet" if each.supported else "refused", "") if each.obstacles else ("work", each.note)
-        states.setdefault(state, []).append(each.name)
+    for each in sorted(commands, key=lambda each: _STATES.index(_state_of(each)[0])):
+        states.setdefault(_state_of(each), []).append(each.name)
         for obstacle in each.obstacles:
             obstacles.setdefault((obstacle.message, obstacle.fix), []).append(each.name)
     yield "\ncommands"
