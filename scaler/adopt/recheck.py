@@ -73,9 +73,9 @@ def _balancer_obstacle(session: Session, snapshot: ClusterReading, model: Worker
         return found.refusal
     listed = {host.name for host in cluster.loadbalancers}
     if unlisted := sorted(found.hosts.keys() - listed):
-        options = " ".join(f"--loadbalancer {name}" for name in unlisted)
+        named = " ".join(f"--loadbalancer {name}" for name in unlisted)
         message = f"the inventory lacks the load balancers on {', '.join(unlisted)}"
-        return Finding.action("balancers-not-listed", message, fix=f"scaler adopt --refresh {options}")
+        return Finding.action("balancers-not-listed", message, fix=f"scaler adopt --refresh {named}")
     are_local = any(each.value == "existing-local" for each in found.variables)
     if are_local and not settings.balancer_on_each_node:
         message = "each node has a load balancer, which the inventory does not say"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -170,7 +171,8 @@ def _first_master(team: TeamInventory, address: str) -> Host:
     if address:
         raise InputError(f"{address} is no host of {found.path}", hint="name a master as the inventory does")
     raise InputError(
-        f"{found.path} has no group that scaler knows as the masters'", hint="name one of them: scaler adopt MASTER"
+        f"{found.path} has no group that scaler knows as the masters'",
+        hint=f"name one of them: scaler adopt MASTER --cluster {shlex.quote(str(found.path))}",
     )
 
 

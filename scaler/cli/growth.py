@@ -2,13 +2,13 @@
 
 lazy from scaler.change.change import CombinedResult, Proposal
 lazy from scaler.change.commit import Committer
-lazy from scaler.change.rounds import must_be_as_confirmed
 lazy from scaler.cli.output import apply_view
 lazy from scaler.cli.run_change import ChangeCommand
 lazy from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
 lazy from scaler.engine import history
 lazy from scaler.errors import ScalerError
 lazy from scaler.jobs import limits
+lazy from scaler.maintenance.confirmed_rounds import must_be_as_confirmed
 lazy from scaler.maintenance.growth.rounds import Growth, Planner, Request, Round, clusters_after
 lazy from scaler.model.plans.plan import Plan
 lazy from scaler.model.plans.step import Tag

@@ -183,7 +183,8 @@ def start_webhook(cluster: MovingCluster) -> None:
     texts = {"server.py": Path(site.__file__).with_name("api").joinpath("server.py").read_text()}
     texts["server.pem"] = b"".join(pair).decode()
     command = ["/usr/bin/python3", "-I", "/site/server.py", "/site", "443"]
-    pod = applications.pod({"command": command}, applications.HOST_PROGRAMS, read_only=True) | {"nodeName": "n2"}
+    pod = applications.pod({"command": command}, applications.HOST_PROGRAMS, read_only=True)
+    pod["nodeName"] = "n2"
     pod["volumes"].append({"name": "site", "secret": {"secretName": "webhook"}})
     pod["containers"][0]["volumeMounts"].append({"name": "site", "mountPath": "/site"})
     metadata = {"name": "webhook", "namespace": "default", "labels": {"app": "webhook"}}

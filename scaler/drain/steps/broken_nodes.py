@@ -77,8 +77,8 @@ class BrokenNode:
         cluster, name = self._context.cluster, self._host.name
         if all(master.name != name for master in cluster.masters):
             return f"scaler remove-node {name} --dead"
-        option = even_option(len(cluster.etcd) - 1) if cluster.has_stacked_etcd else ""
-        return f"scaler remove-master {name} --dead{option}"
+        even = even_option(len(cluster.etcd) - 1) if cluster.has_stacked_etcd else ""
+        return f"scaler remove-master {name} --dead{even}"
 
     def _is_broken(self, evicted: Sequence[Pod]) -> bool:
         """Return whether the kubelet has stopped reporting, or reports NotReady and has let a grace period pass."""

@@ -12,7 +12,6 @@ from scaler.applied import record
 from scaler.applied.groups import cluster_after, names_by_group, with_groups
 from scaler.applied.review import InventoryReview
 from scaler.change.change import Proposal
-from scaler.change.rounds import PLAN_AGAIN, must_be_as_confirmed
 from scaler.clients.local.files import sha256
 from scaler.control_plane.steps.move_endpoint import with_endpoint
 from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
@@ -21,6 +20,7 @@ from scaler.errors import GuardError, PartialError
 from scaler.inventory import node_inputs, sources
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
+from scaler.maintenance.confirmed_rounds import PLAN_AGAIN, must_be_as_confirmed
 from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding

@@ -121,7 +121,9 @@ def _plan_aside(session: Session, new: NewHost, balancer: LocalBalancer | None, 
     is_here = host_identity.is_here(new.facts.machine_id)
     for own in (settings.admin_kubeconfig, settings.pki_dir, session.cluster.directory) if is_here else ():
         if is_below(str(own), paths):
-            raise PreflightError(f"scaler runs on it, and needs {own}", hint=f"move that out of {', '.join(paths)}")
+            raise PreflightError(
+                f"it is this machine, where scaler needs {own}", hint=f"move that out of {', '.join(paths)}"
+            )
 
     parts = node_parts.inspect(session.ssh, new.host)
     services = [*parts.units, *parts.stopped]

@@ -33,11 +33,11 @@ SOURCE = Path(scaler.__file__).parent
 SAMPLE = "7"
 # Fields that hold more than one value.
 FIELDS = {"option": "--cluster 7", "options": "--fingerprint 7", "which": "max", "COMMANDS[other]": "remove-etcd"}
+FIELDS |= {"named": "--loadbalancer 7", "even": " --allow-even"}
 # Text that names the program that wrote a file or a metric, and suggests nothing.
 LABELS = re.compile(r"# |gauge: |scaler job 7 of cluster |scaler (lab|adopt)( 7)?$")
 # The commands check these themselves, after the parser.
 NEEDS_ONE_OF = {
-    "adopt": ("address", "refresh"),
     "add-node": ("hosts", "pool"),
     "runs prune": ("older_than", "keep"),
     "scale": ("to", "workers", "at_least", "at_most", "least", "most"),
@@ -94,7 +94,7 @@ def _mistake(command: str, *, example: bool) -> str:
         return "is incomplete"
     words = [re.sub(r"^[A-Z_]+$", SAMPLE, word) for word in shlex.split(command)[1:]]
     if "--help" in words:
-        words, example = ["help", *words[:-1]], True
+        words, example = ["help", *words[: words.index("--help")]], True
     try:
         context = parsed(words)
     except typer.TyperException as e:

@@ -36,8 +36,8 @@ class Master(Sandbox):
         self.unit = self.write("etcd.service", "plain\r\n")
         self.unit.chmod(0o640)
         self.key = root / "pki/member.key"
-        self._request = {"readyz": https.Request(address="127.0.0.1", port=port).model_dump()}
-        self._request["records"] = str(root / "records")
+        readyz = https.Request(address="127.0.0.1", port=port)
+        self._request = {"readyz": readyz.model_dump(), "records": str(root / "records")}
         state = f"if grep -q broken {self.unit}; then echo ActiveState=failed; else echo ActiveState=active; fi"
         self.stand_in("systemctl", f"is-active*scheduler*) exit 3;; *ActiveState*) {state}; echo SubState=x;;")
 
