@@ -76,10 +76,10 @@ def _traffic(subject: NewHost) -> Iterator[_Traffic]:
     for pods in subject.network.cidrs or subject.cluster.settings.pod_networks:
         family = family_of(pods)
         masters = [master.address for master in subject.cluster.masters if master.name != subject.host.name]
-        port = subject.cluster.settings.api_server_port
+        api_port = subject.cluster.settings.api_server_port
         # The interfaces of pods and tunnels do not exist yet.
         packets = [Packet(pods, pods, "")]
-        packets += [Packet(pods, master, "", port) for master in masters if family_of(master) == family]
+        packets += [Packet(pods, master, "", api_port) for master in masters if family_of(master) == family]
         conditions = [f"{family} saddr {pods}", f"{family} daddr {pods}"]
         yield _Traffic(f"the packets of pods ({pods})", "forward", packets, conditions, "forwarding-dropped")
 

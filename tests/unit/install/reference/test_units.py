@@ -135,6 +135,17 @@ def test_a_unit_with_rules_for_the_apis_address_runs_first_but_no_unit_that_hold
     assert f"{systemd.root}/rules" in model.files
 
 
+def test_a_node_that_scaler_built_brings_its_routes_and_no_secret(systemd: Systemd) -> None:
+    model = systemd.start(
+        {
+            "pod-routes.service": "ExecStart=/usr/bin/python3 ROOT/pod-routes" + INSTALL,
+            "pod-routes": "#!/usr/bin/python3\nkey = value(text, 'client-key-data')",
+        }
+    )
+    assert model.units == ("pod-routes.service", "kubelet.service")
+    assert not model.files[f"{systemd.root}/pod-routes"].secret
+
+
 def test_the_user_of_a_unit_is_created_and_owns_its_files(tmp_path: Path) -> None:
     running = worker(1)
     running.setup.files[f"{UNIT}.d/user.conf"] = FoundFile(text="User=k8s\nSupplementaryGroups=adm 17")
