@@ -6,9 +6,6 @@ from typing import Dict, List
 from scaler.host.common import output
 
 UNIT = "scaler-pod-routes.service"
-# The units of the network "routed", on a cluster that scaler built. The first one finds the other nodes in the API.
-ROUTED_UNITS = ("pod-routes.service", "pod-bird.service")
-ROUTED_PROGRAM = "pod-routes"
 UNIT_PATH = "/etc/systemd/system/" + UNIT
 KEEPER = "scaler-keep-routes.service"
 KEEPER_PATH = "/etc/systemd/system/" + KEEPER

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 import yaml
 from pydantic import AfterValidator, Field
 
-from scaler.host.static_routes import ROUTED_UNITS
+from scaler.host.routed import ROUTES_UNIT
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.model import backend_lines
 from scaler.model.base import Value
@@ -169,7 +169,7 @@ class WorkerModel(Value):
     @property
     def lacks_routes(self) -> bool:
         """Whether each node has a pod CIDR, and neither a unit nor a DaemonSet sets the routes to the others."""
-        has_daemon = self.control_plane.network_daemonset or ROUTED_UNITS[0] in self.units
+        has_daemon = self.control_plane.network_daemonset or ROUTES_UNIT in self.units
         return self.uses("pod_cidr") and not self.uses("peer_ip") and not has_daemon
 
     @property

@@ -14,6 +14,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from typing import Dict, Iterator, List, Set, Tuple
 
+from scaler.host import routed
 from scaler.host.common import (
     CERTIFICATE,
     COMPONENTS,
@@ -30,7 +31,7 @@ from scaler.host.common import (
 )
 from scaler.host.disk import is_replaceable
 from scaler.host.read import permissions
-from scaler.host.static_routes import ROUTED_PROGRAM, ROUTED_UNITS, UNIT, read_gateways
+from scaler.host.static_routes import UNIT, read_gateways
 from scaler.host.unit_files import parse_unit
 
 # Programs have hundreds of megabytes; they are read while the search continues.
@@ -254,7 +255,7 @@ class Collector:
         secret = is_kubeconfig or "\0" in text or len(text) == MAX_CONFIG_BYTES or has_secret(text)
         secret = secret or bool(re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path)))
         # scaler's own program only names the fields of credentials.
-        secret = secret and not (os.path.basename(path) == ROUTED_PROGRAM and ROUTED_UNITS[0] in self.units)
+        secret = secret and not (os.path.basename(path) == routed.PROGRAM and routed.ROUTES_UNIT in self.units)
         self.files[path] = {
             "mode": "%04o" % (os.stat(path).st_mode & 0o777),
             "text": None if secret and not self.secrets else text,
@@ -311,10 +312,10 @@ class Collector:
             self.add_all(directory)
         for name, text in enabled_services():
             has_routes = any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text))
-            if name in ROUTED_UNITS or (has_routes and name != UNIT):
+            if name in routed.UNITS or (has_routes and name != UNIT):
                 self.add_unit(name)
-        if ROUTED_UNITS[0] in self.units:
-            self.add("/etc/systemd/networkd.conf.d/90-pod-routes.conf")
+        if routed.ROUTES_UNIT in self.units:
+            self.add(routed.NETWORKD_SETTINGS)
 
     def add_tuning(self) -> None:
         for path in sorted(path for directory in TUNING for path in glob.glob(directory + "/*.conf")):
