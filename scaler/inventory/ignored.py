@@ -91,7 +91,8 @@ def no_masters(path: object, inventory: Mapping[str, Any], *, ini: bool) -> Inpu
         f"{path}: group 'masters' is empty; groups with hosts: {some(filled) or 'none'}",
         hint=f"if '{near}' has the masters, rename it to 'masters'"
         if near
-        else f"to use the hosts of another group, write {example}; for a running cluster: scaler adopt MASTER --cluster PATH",
+        else f"to use the hosts of another group, write {example}; "
+        "for a running cluster: scaler adopt MASTER --cluster PATH",
     )
 
 

@@ -136,6 +136,8 @@ def test_new_masters_get_the_users_owners_and_modes(cluster: Foreign, of_referen
     assert_owners_stay(cluster, of_reference)
     for name in ("m1", "m2", "n1"):
         assert "127.0.0.1" not in cluster.shell(name, "find /etc/kubernetes -name kubeconfig | xargs grep server:")
+    events = cluster.kubectl("get", "events", "--output=jsonpath={.items[*].reason}")
+    assert "UnexpectedAdmissionError" not in events
     assert_cluster_works(cluster)
 
 

@@ -6,8 +6,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
+from scaler.model.node_marks import Marks
+from scaler.model.plans.plan import FromModel
 from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.model.worker_model import WorkerModel
 from scaler.nodes.join.steps.register_nodes import REGISTER_NODES as STEP
+from scaler.nodes.join.steps.register_nodes import joining_node_manifest
 from scaler.smoke_tests.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, host, hosts
 from tests.fakes.kubelets import serving_spec
@@ -183,3 +187,16 @@ def test_undo_deletes_the_pending_requests_of_its_own_node(fakes: Fakes, left: s
     fakes.kube.submit("of-token", **serving_spec("n1", "10.0.0.99") | {"username": "system:bootstrap:abcdef"})
     STEP.undo(fakes.context, fakes.hosts[0])
     assert set(fakes.kube.of("CertificateSigningRequest")) == left
+
+
+@pytest.mark.parametrize(("text", "room"), [("kind: Pod", {"pods": "16", "cpu": "2"}), ("kind: Config", {"pods": "0"})])
+def test_a_node_has_room_only_for_copied_static_pods(fakes: Fakes, text: str, room: dict[str, str]) -> None:
+    allocatable = {"pods": "16", "cpu": "2", "example.com/gpu": "1"}
+    fakes.kube.create(
+        [{"kind": "Node", "metadata": {"name": "old"}, "spec": {}, "status": {"allocatable": allocatable}}]
+    )
+    model = WorkerModel.model_construct(reference="old", texts={"/file": text})
+    source = FromModel.model_construct(model=model)
+    context = replace(fakes.context, plan=fakes.context.plan.model_copy(update={"from_model": source}))
+    manifest = joining_node_manifest(context, fakes.hosts[0], Marks(), (), cordoned=True)
+    assert manifest["status"]["allocatable"] == room
