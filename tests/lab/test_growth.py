@@ -44,6 +44,8 @@ AFTER_PROMOTION = [
 
 def hard_way(home: Path) -> Iterator[Foreign]:
     with started(LabLayout.hard_way_2025, home, ["--workers=3"], ["--masters=3"]) as found:
+        # Without it, no API server of the guide reaches a webhook.
+        found.shell("m1", f"ip route add 10.0.0.0/24 via {found.hosts['n2'].address}")
         code, result = found.adopt("prod")
         assert code == 0, result
         yield found
@@ -91,7 +93,7 @@ class TestKilled:
         finally:
             foreign.shell("n1", "systemctl stop client")
             foreign.shell("m1", f"rm /etc/crontab; mv {UNIT}.old {UNIT}; {restart}")
-        assert (result["exit_code"], result["error"]["message"]) == (5, naming("m1: /etc/crontab", "n1: "))
+        assert (result["exit_code"], result["error"]["message"]) == (5, naming("m1: /etc/crontab", "n1"))
 
     @pytest.mark.parametrize(("kind", "step"), BEFORE_PROMOTION)
     def test_a_rollback_restores_each_byte(self, foreign: Foreign, kind: str, step: str) -> None:

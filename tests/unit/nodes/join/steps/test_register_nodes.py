@@ -192,9 +192,8 @@ def test_undo_deletes_the_pending_requests_of_its_own_node(fakes: Fakes, left: s
 @pytest.mark.parametrize(("text", "room"), [("kind: Pod", {"pods": "16", "cpu": "2"}), ("kind: Config", {"pods": "0"})])
 def test_a_node_has_room_only_for_copied_static_pods(fakes: Fakes, text: str, room: dict[str, str]) -> None:
     allocatable = {"pods": "16", "cpu": "2", "example.com/gpu": "1"}
-    fakes.kube.create(
-        [{"kind": "Node", "metadata": {"name": "old"}, "spec": {}, "status": {"allocatable": allocatable}}]
-    )
+    running = {"metadata": {"name": "old"}, "spec": {}, "status": {"allocatable": allocatable}}
+    fakes.kube.create([{"apiVersion": "v1", "kind": "Node", **running}])
     model = WorkerModel.model_construct(reference="old", texts={"/file": text})
     source = FromModel.model_construct(model=model)
     context = replace(fakes.context, plan=fakes.context.plan.model_copy(update={"from_model": source}))
