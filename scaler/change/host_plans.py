@@ -30,8 +30,8 @@ def check(session: Session, plan: Plan) -> None:
     if session.has_failed_over and changed_masters and not plan.without_api:
         # The plan may stop the API server in use.
         session.use_server(failover.choose_server(session.kube, cluster, changed_masters) or session.server)
-    # An unfinished move to another API endpoint blocks some changes.
-    if moves.could_block(plan):
+    # An unfinished move to another API endpoint blocks some changes, unless an earlier round finishes it.
+    if moves.could_block(plan) and not session.planning.earlier_rounds.moves_endpoint:
         moves.must_not_block(session.context(plan), session.ssh, session.planning.exempt_from_checks)
     addresses.must_be_known(addresses.needed_by(plan, cluster))
     hooks.check_programs(plan, cluster)

@@ -217,6 +217,11 @@ class NodeInstaller(ABC):
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
         """Have the kubelet use its client certificate; return False if it still waits for a serving certificate."""
 
+    def initial_resources(self, kube: Kube) -> dict[str, str]:
+        """Return the resources of a new Node until its kubelet reports them: no room for pods."""
+        del kube
+        return {"pods": "0"}
+
     def master_marks(self, settings: Settings) -> Marks:
         """Return the labels and taints that a master's Node gets in addition to ``marks``."""
         del settings

@@ -35,6 +35,11 @@ class EarlierRounds(NamedTuple):
         return any(f"{component}.service" in plan.reconfigured_units for plan in self.plans)
 
     @property
+    def moves_endpoint(self) -> bool:
+        """Return whether a move to another API endpoint will have ended."""
+        return any(plan.new_endpoint for plan in self.plans)
+
+    @property
     def moves_etcd(self) -> bool:
         """Return whether the only member of etcd will have got TLS and the URLs that new members need."""
         return any(plan.has_step(Tag.MOVES_ETCD) for plan in self.plans)

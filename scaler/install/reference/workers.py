@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler import preflight
 from scaler.clients.ansible.payload import CACHE
-from scaler.clients.kube import kubeconfig
+from scaler.clients.kube import Kube, kubeconfig, resources
 from scaler.clients.local.files import write_atomically
 from scaler.clients.parallel import Threads
 from scaler.clients.ssh import is_unanswered, on_each
@@ -245,6 +245,16 @@ class ModelNodes(NodeInstaller):
         self._addresses6 = plan.entries.addresses6 if plan.entries else {}
         self.cordoned_like = source.compared if source.cordoned else ""
         self.sends_requests = model.kubelet.requests_serving
+
+    def initial_resources(self, kube: Kube) -> dict[str, str]:
+        """Leave room for static pods: a kubelet admits them before its first report, and does not try again."""
+        initial = super().initial_resources(kube)
+        if self._model.has_static_pods:
+            running = kube.find(resources.NODES, self._source.compared or self._model.reference) or {}
+            allocatable = running.get("status", {}).get("allocatable", {})
+            # Extended resources may be those of that host alone.
+            initial |= {name: amount for name, amount in allocatable.items() if "/" not in name}
+        return initial
 
     def describe_credentials(self) -> list[str]:
         """List the certificates, with the expiry date of each certificate that is not renewed automatically."""

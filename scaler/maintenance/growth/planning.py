@@ -16,8 +16,7 @@ lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.model.plans.plan import Plan
 lazy from scaler.session.session import Session
 
-# The usual time from the end of the API server until it serves again.
-_OUTAGE_SECONDS = 10
+_OUTAGE = "the API is away once, for about 10 s, while etcd and the API server restart; pods keep running"
 
 
 def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str], None]) -> Plan:
@@ -80,8 +79,7 @@ def _must_be_movable(session: Session, member: Member) -> None:
 def _findings(member: Member) -> Iterator[Finding]:
     name = member.host.name
     changed = ", ".join(etcd_settings.changed_files(member))
-    message = f"the API is away once, for about {_OUTAGE_SECONDS} s, while etcd and the API server restart"
-    yield Finding.impact("api-outage", f"{message}; pods keep running", subject=name)
+    yield Finding.impact("api-outage", _OUTAGE, subject=name)
     yield Finding.impact("files-edited", f"these files get other settings for etcd: {changed}", subject=name)
     if member.serves_clients:
         return

@@ -177,9 +177,10 @@ class Growth:
         earlier_plans = session.planning.earlier_rounds.plans
         *_, cluster = clusters_after(session.cluster, earlier_plans)
         table = membership.inspect(session.context_for_planning(_COMMAND), query_workers=False)
-        is_postponed = not earlier_plans or not _has_balancers(session.cluster)
+        has_restarts = any(plan.has_step(Tag.RESTARTS_API_SERVERS) for plan in earlier_plans)
+        is_done_earlier = has_restarts and _has_balancers(session.cluster)
         wrong = []
-        for row in table.rows if is_postponed and _has_balancers(cluster) else ():
+        for row in table.rows if _has_balancers(cluster) and not is_done_earlier else ():
             if row.kind is rows.RowKind.ETCD_LIST:
                 running = _as_running(session, row)
                 wrong += [running] if repair_recipe.difference(running, cluster) else []

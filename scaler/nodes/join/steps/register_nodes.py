@@ -340,7 +340,7 @@ def _initial_status(context: StepContext) -> dict[str, Any]:
     """Return the status of a Node whose kubelet has not reported yet: not Ready."""
     # Kubelets (such as 1.20) panic if "capacity" or "allocatable" is missing.
     # The node lifecycle controller panics if the Ready condition is missing.
-    room = _room_for_static_pods(context) or {"pods": "0"}
+    room = node_installer(context.plan).initial_resources(context.kube)
     now = context.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")
     not_ready = {
         "type": "Ready",
@@ -351,19 +351,6 @@ def _initial_status(context: StepContext) -> dict[str, Any]:
         "lastTransitionTime": now,
     }
     return {"capacity": room, "allocatable": room, "conditions": [not_ready]}
-
-
-def _room_for_static_pods(context: StepContext) -> dict[str, str]:
-    """Return the resources of the running node whose static pods the new one gets; none without such pods.
-
-    A kubelet admits them by its Node before its first report, and does not try again.
-    """
-    source = context.plan.from_model
-    if not (source and source.model.has_static_pods):
-        return {}
-    running = context.kube.find(resources.NODES, source.compared or source.model.reference) or {}
-    allocatable = running.get("status", {}).get("allocatable", {})
-    return {name: allocatable[name] for name in ("pods", "cpu", "memory", "ephemeral-storage") if name in allocatable}
 
 
 REGISTER_NODES = RegisterNodes()

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import date
 from typing import TYPE_CHECKING
 
 import pytest
@@ -9,12 +10,12 @@ from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.node_marks import Marks
 from scaler.model.plans.plan import FromModel
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.model.worker_model import WorkerModel
 from scaler.nodes.join.steps.register_nodes import REGISTER_NODES as STEP
 from scaler.nodes.join.steps.register_nodes import joining_node_manifest
 from scaler.smoke_tests.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, host, hosts
 from tests.fakes.kubelets import serving_spec
+from tests.unit.install.reference.workers import model_of, worker
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -194,8 +195,8 @@ def test_a_node_has_room_only_for_copied_static_pods(fakes: Fakes, text: str, ro
     allocatable = {"pods": "16", "cpu": "2", "example.com/gpu": "1"}
     running = {"metadata": {"name": "old"}, "spec": {}, "status": {"allocatable": allocatable}}
     fakes.kube.create([{"apiVersion": "v1", "kind": "Node", **running}])
-    model = WorkerModel.model_construct(reference="old", texts={"/file": text})
-    source = FromModel.model_construct(model=model)
+    model = model_of(worker(1)).model_copy(update={"texts": {"/file": text}})
+    source = FromModel(model=model, expires=date.max, compared="old")
     context = replace(fakes.context, plan=fakes.context.plan.model_copy(update={"from_model": source}))
     manifest = joining_node_manifest(context, fakes.hosts[0], Marks(), (), cordoned=True)
     assert manifest["status"]["allocatable"] == room
