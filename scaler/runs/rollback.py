@@ -23,7 +23,7 @@ from scaler.model.membership import RowKind
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import DrainStep
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.pods import released_on
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
@@ -121,6 +121,7 @@ def prepare(
             *plan_checks.inspect_for_rollback(context),
             *pod_warnings,
             *_released_pods(context, undone_steps),
+            *_api_outage(context, undone_steps, keeps),
         ),
     )
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
@@ -140,6 +141,17 @@ def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str
         for node in existing
         for key in released_on(node)
     ]
+
+
+def _api_outage(
+    context: StepContext, undone_steps: Mapping[str, Sequence[str]], keeps: Mapping[str, str]
+) -> list[Finding]:
+    """Return the effect of taking TLS from etcd again, which follows the last of the new masters."""
+    has_moved = any(step_matches(step, Tag.MOVES_ETCD) for steps in undone_steps.values() for step in steps)
+    if keeps or not has_moved:
+        return []
+    effect = "it gets its previous files; the API is away for about 10 s, while etcd and the API server restart"
+    return [Finding.impact("api-outage", effect, subject=context.cluster.etcd[0].name)]
 
 
 def _undoable_plan(run: Run, all_runs: Sequence[Run]) -> Plan:

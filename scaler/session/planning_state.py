@@ -40,6 +40,8 @@ class PlanningState:
     rechecks: dict[str, Recheck] = field(default_factory=dict)
     # The new nodes whose name servers may lack names of the site.
     without_dns: set[str] = field(default_factory=set)
+    # The name of the API endpoint to which a later round moves the cluster.
+    next_endpoint_name: str = ""
     # What features keep under their own keys, as steps do in the context of a run.
     _states: dict[RunState[Any], Any] = field(default_factory=dict)
 
@@ -70,6 +72,10 @@ class PlanningState:
     def record_node_files(self, name: str) -> None:
         """Record that the host ``name`` may have a node of this cluster installed."""
         self.hosts_with_node_files.add(name)
+
+    def expect_endpoint(self, name: str) -> None:
+        """Let the certificates of new API servers have ``name`` from the start."""
+        self.next_endpoint_name = name
 
     def keep_dns_off(self, name: str) -> None:
         """Let the run keep the cluster's DNS pods off the new node ``name``."""

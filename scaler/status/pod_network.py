@@ -24,7 +24,7 @@ def find_problems(session: Session) -> list[Finding]:
     """Return a problem for each master that fails twice; a pod that has just ended fails only once."""
     first = dict(_find_faults(session))
     second = dict(_find_faults(session)) if first else {}
-    return [_problem(name, why) for name, why in second.items() if name in first]
+    return [_problem(session, name, why) for name, why in second.items() if name in first]
 
 
 def findings(status: Status, result: list[Finding] | ScalerError) -> list[Finding]:
@@ -61,7 +61,10 @@ def _calls_directly(session: Session, master: Host) -> bool:
     return flags is not None and "egress-selector-config-file" not in flags
 
 
-def _problem(name: str, why: str) -> Finding:
+def _problem(session: Session, name: str, why: str) -> Finding:
     message = f"the API server of {name} cannot call webhooks and aggregated APIs: {why}"
     fix = f"on {name}, check the routes, the firewall, kube-proxy and the CNI; then: scaler status"
+    settings = session.cluster.settings
+    if settings.adopted and not settings.masters_are_nodes:
+        fix = f"give it the other masters' routes: scaler add-master {name}; if that does not help: {fix}"
     return Finding.unmet("api-server-without-network", message, fix=fix)

@@ -93,7 +93,8 @@ class TestKilled:
         finally:
             foreign.shell("n1", "systemctl stop client")
             foreign.shell("m1", f"rm /etc/crontab; mv {UNIT}.old {UNIT}; {restart}")
-        assert (result["exit_code"], result["error"]["message"]) == (5, naming("m1: /etc/crontab", "n1"))
+        _, *clients = result["error"]["message"].splitlines()
+        assert (result["exit_code"], clients) == (5, ["m1: /etc/crontab", naming("n1", "connected")])
 
     @pytest.mark.parametrize(("kind", "step"), BEFORE_PROMOTION)
     def test_a_rollback_restores_each_byte(self, foreign: Foreign, kind: str, step: str) -> None:
@@ -140,6 +141,8 @@ class TestOneCommand:
             with writing(Lab(NAME), "vip", pace=FULL, inventory=cluster.inventory) as new:
                 result = json.loads(process.communicate(timeout=600)[0].splitlines()[-1])
         assert (result["exit_code"], result["data"]["added"]) == (0, ["m2", "m3"]), result
+        renamed = [step["hosts"] for step in result["data"]["plan"]["steps"] if step["step"] == "endpoint_name_added"]
+        assert renamed == [["m1"]]
         assert [seconds > 2 for seconds, _ in old.figures["gaps"][:2]] in ([True], [True, False]), old.figures
         assert (old.figures["lost"], new.figures["lost"], new.figures["failures"]) == ([], [], [])
         must_be_highly_available(cluster)
@@ -173,7 +176,8 @@ class TestOneCommand:
             pod = ("run", f"pod{number}", f"--image={images.BUSYBOX_TAG}", "--labels=mutate=yes", "--restart=Never")
             assert "mutated" in cluster.kubectl(*pod, "-o=jsonpath={.metadata.annotations}", "--", "echo", "hello")
         cluster.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=120s", "pod/pod0")
-        assert cluster.kubectl("logs", "pod0") == "hello\n"
+        for name in MASTERS[1:]:
+            assert cluster.kubectl(f"--server=https://{cluster.server(name)}", "logs", "pod0") == "hello\n"
         assert cluster.does("add-node", f"n3={foreign.hosts['n3'].address}", "--yes")["added"] == ["n3"]
 
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from scaler.change.change import CombinedResult
     from scaler.cli.output.report import Report
+    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster
     from scaler.model.plans.plan import CombinedPlan
 
@@ -70,7 +71,7 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
         report.warn(renewal_notice.finding(cluster, earliest_expiry))
 
     def show() -> None:
-        for _, run in result.runs:
+        for run in _runs_to_show(result, data):
             # Only the last table of control-plane membership is still true.
             is_outdated = run.measures.get("sets") is not data["measures"].get("sets")
             measures = {key: value for key, value in run.measures.items() if key != "sets" or not is_outdated}
@@ -79,6 +80,15 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
             out().print(f"cluster {cluster.name}: nothing to do")
 
     report.result(data, show, None if plan_only else _error(result))
+
+
+def _runs_to_show(result: CombinedResult, data: Mapping[str, Any]) -> list[Outcome]:
+    """Return each run of apply; the runs of a command that adds the hosts it names count as one."""
+    runs = [run for _, run in result.runs]
+    if not (runs and result.plan.adds_to):
+        return runs
+    hosts = data["added"] or runs[-1].succeeded
+    return [replace(runs[-1], succeeded=tuple(hosts), seconds=data["seconds"], measures=data["measures"])]
 
 
 def _result_data(result: CombinedResult) -> dict[str, Any]:

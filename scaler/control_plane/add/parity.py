@@ -64,6 +64,8 @@ class RunningHosts:
         sans_by_flag = {}
         for flag, shared_sans in self._comparison.shared_names().items():
             sans_by_flag[flag] = (*shared_sans, *credentials.extra_sans(self._session.cluster, flag))
+        if next_name := self._session.planning.next_endpoint_name:
+            sans_by_flag["--tls-cert-file"] = (*sans_by_flag.get("--tls-cert-file", ()), next_name)
         # The running hosts must have equal settings, so the first one stands for all.
         first_setup = self._running_setups[0]
         running_components = first_setup.found.processes

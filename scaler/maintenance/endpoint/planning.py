@@ -140,9 +140,10 @@ def _plan(
     if changed or objects or workloads or files or change.old != change.new or not first:
         # The masters are in each run of a move, and so link the runs for a rollback.
         changed |= {master.name for master in serving}
-    # Their certificates will be like those of the running masters.
     joining = session.planning.earlier_rounds.joining("masters") if changed else []
-    lacking += [host.name for host in joining if lacking]
+    if lacking and not session.planning.next_endpoint_name:
+        # Their certificates will be like those of the running masters.
+        lacking += [host.name for host in joining]
     hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *joining, *balancers)}
     plan = recipe.plan(
         cluster,

@@ -74,6 +74,14 @@ def choose(cluster: Cluster, options: EndpointOptions) -> tuple[EndpointChange, 
     return change, hosts
 
 
+def name_of(cluster: Cluster, options: EndpointOptions, new_masters: Sequence[Host]) -> str:
+    """Return the name or address of the endpoint that ``cluster`` gets once ``new_masters`` have joined."""
+    if options.address:
+        return split_host_port(options.address)[0]
+    future = cluster.model_copy(update={"masters": (*cluster.masters, *new_masters)})
+    return options.vip or choose_hosts(future, options.balancers)[0].address
+
+
 def _port(cluster: Cluster, hosts: Sequence[Host], vip: str) -> int:
     """Return the port of the load balancers ``hosts``; load balancers that have clients keep their port."""
     settings = cluster.settings

@@ -87,7 +87,7 @@ def _findings(member: Member) -> Iterator[Finding]:
         message = f"etcd still serves local clients without TLS at {kept}, as will the new masters"
         yield Finding.impact("etcd-keeps-loopback", message, subject=name)
     if lost := ", ".join(member.lost_urls):
-        message = f"no other client was found at {lost}; one that is not connected now needs a new certificate"
+        message = f"other hosts then need TLS and a certificate of the new CA; no other client was found at {lost}"
         yield Finding.impact("etcd-urls-change", message, subject=name)
 
 

@@ -18,15 +18,16 @@ from scaler.control_plane.load_balancers import files as balancer_files
 from scaler.control_plane.steps import membership
 from scaler.errors import PreflightError
 from scaler.maintenance.endpoint import planning as endpoint
+from scaler.maintenance.endpoint import target
 from scaler.maintenance.growth import inventory, planning, recipe
 from scaler.model import membership as rows
+from scaler.model.findings import Finding
 from scaler.model.plans.endpoint import find_owner
 from scaler.model.plans.plan import CombinedPlan
 from scaler.model.plans.step import Tag
 from scaler.network import load_balancers
 from scaler.session import refusals, refused_commands
 lazy from scaler.model.drain import Drain
-lazy from scaler.model.findings import Finding
 lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.model.plans.endpoint_change import EndpointOptions
 lazy from scaler.model.plans.plan import Plan
@@ -73,6 +74,7 @@ class Growth:
         }
         names = list(planners) if self.request.endpoint else list(planners)[:2]
         if resumed and plan_rest:
+            self.request = self.request._replace(hosts=resumed.joining)
             names = names[names.index(resumed.change) :]
             planners[resumed.change] = plan_rest
         elif self.request.endpoint and not self._new_hosts(session.cluster):
@@ -98,8 +100,11 @@ class Growth:
 
     def plan_again(self, planner: Planner, session: Session) -> Plan:
         """Return the plan of one round, with what a resume needs for the later ones."""
-        plan = planner(session)
         request = self.request
+        if request.endpoint and session.cluster.settings.masters_from_reference:
+            # A later change of a certificate that kubelets also get would break a kubectl logs or exec.
+            session.planning.expect_endpoint(target.name_of(session.cluster, request.endpoint, request.hosts))
+        plan = planner(session)
         if plan.kind.precedes_join:
             plan = plan.model_copy(update={"allow_even": request.allow_even, "drain": request.drain})
         if request.endpoint is None or planner == self._plan_restarts:
@@ -186,7 +191,9 @@ class Growth:
                 wrong += [running] if repair_recipe.difference(running, cluster) else []
         hosts = [cluster.hosts()[row.owner] for row in wrong]
         plan = repair_recipe.plan(_COMMAND, cluster, hosts, wrong, all_ready=True, later=())
-        plan = plan.model_copy(update={"present": ()})
+        restart = "its API server restarts; a client that still uses its own address has to wait"
+        warnings = tuple(Finding.impact("api-server-restarts", restart, subject=host.name) for host in hosts)
+        plan = plan.model_copy(update={"present": (), "warnings": warnings})
         return plan if earlier_plans else balancer_files.add_to_plan(session.context(plan), session.ssh)
 
 

@@ -203,6 +203,8 @@ def _delete_key(cluster: Cluster, key: str) -> None:
         for path in local_key_files(cluster.settings.pki_dir):
             if key and user_files.read_text(path) == key:
                 path.unlink()
+                if not any(path.parent.iterdir()):
+                    path.parent.rmdir()
 
 
 MOVE_ETCD = MoveEtcd()
