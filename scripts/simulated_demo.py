@@ -62,6 +62,7 @@ def main(reports: Path) -> None:
         patched.setenv("SCALER_CACHE_DIR", str(directory / "cache"))
         cluster = DemoCluster(directory)
         opened(cluster, patched, directory)
+        patched.setattr("scaler.jobs.service.read_without_drivers", lambda _: cluster.session().cluster)
         patched.setattr(SystemClock, "now", cluster.clock.now)
 
         _heading("Add two workers")

@@ -213,5 +213,5 @@ def _address_obstacle(master: HostReading) -> Finding:
     return Finding.action(
         LACKS_ADDRESS,
         f"the certificate of the API server on {master.name} lacks its address",
-        fix=f"issue it again with {master.address}, as this does when it adds masters: scaler add-master HOST HOST",
+        fix=f"issue that certificate again with {master.address}; with new masters: scaler add-master HOST HOST",
     )

@@ -86,7 +86,10 @@ def test_etcd_without_tls_is_queried_but_not_changed() -> None:
     assert value(snapshot, "etcd_client") == {"plain_http": True, "loopback": True}
     can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
     assert can["snapshot"].supported
-    assert can["add-master"].why == naming("m1", "TLS", "--cert-file")
+    assert can["add-master"].why == naming("m1", "TLS", "scaler add-master")
+    two_members = snapshot.model_copy(update={"etcd": snapshot.etcd * 2})
+    can = {each.name: each for each in commands.judge(two_members, etcd=True)}
+    assert (can["add-master"].why, can["add-master"].removes_obstacles) == (naming("TLS", "--cert-file"), False)
 
 
 @pytest.mark.parametrize(("daemonset", "cni"), [("calico-node", "calico"), ("kube-flannel-ds", "flannel")])

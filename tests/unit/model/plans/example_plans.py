@@ -21,6 +21,7 @@ from scaler.init import recipe as init
 from scaler.maintenance.certs import recipe as renew_certificates
 from scaler.maintenance.defrag import recipe as defrag
 from scaler.maintenance.endpoint import recipe as set_endpoint
+from scaler.maintenance.growth import recipe as growth
 from scaler.maintenance.reboot import recipe as reboot
 from scaler.maintenance.restore import recipe as restore
 from scaler.maintenance.settings import recipe as new_settings
@@ -73,6 +74,9 @@ def host_plans() -> dict[str, Plan]:
         "replace-node w1 w2": replace_node.plan(add_node.plan(small, state(), _hosts("w2")), _remove_nodes("w1")),
         "prefetch w2 w3": prefetch.plan(small, _hosts("w2 w3"), present=()),
         "add-master m2 m3": _add_masters(small, "m2 m3"),
+        "add-master m2 m3, the round that prepares a single master": growth.plan(
+            small, _hosts("m2 m3"), adds_addresses=True, restarts_etcd=True, writes_client=True, warnings=()
+        ),
         "remove-master m2 m3": _remove_masters(with_vip, "m2 m3"),
         "remove-master m2 --dead": lost,
         "replace-master m2 m4": replace_master.plan(with_vip, _remove_masters(with_vip, "m2"), new),

@@ -118,6 +118,7 @@ def test_a_tag_marks_one_step_only_for_code_that_cannot_import_that_step() -> No
         "CHECKS_POD_START",
         "DELETES_POOL",
         "HALTS_CONTROL_PLANE",
+        "MOVES_ETCD",
         "REBOOTS",
         "REMOVES_FROM_INVENTORY",
         "REPLACES_EXPIRED",
