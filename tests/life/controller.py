@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 from concurrent.futures import Future
+from contextlib import nullcontext
 from functools import cache
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -17,6 +18,7 @@ from scaler.cli.main import app
 from scaler.clients.clock import SystemClock
 from scaler.clients.kube import Kube, resources
 from scaler.clients.parallel import Threads
+from scaler.control_plane.steps import validate_apiserver
 from scaler.engine import journal, lock
 from scaler.engine.journal import Journal
 from scaler.maintenance.endpoint.steps import finish
@@ -129,6 +131,7 @@ class Controller:
         """Let nothing depend on this machine's network, clock, disk or threads, so that a life can be repeated."""
         patched, clock = self._patched, self._cluster.clock
         patched.setattr(Threads, "submit", _run_at_once)
+        patched.setattr(validate_apiserver, "extending_stable_period", nullcontext)
         patched.setattr(os, "fsync", lambda _: None)
         patched.setattr(socket, "getaddrinfo", Dns().getaddrinfo)
         patched.setattr(socket, "gethostname", lambda: self.name)

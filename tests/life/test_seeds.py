@@ -25,8 +25,8 @@ CHECKOUT_SEEDS = range(1, 61)
 
 
 def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
-    # These are parts of upgrade and apply, and have no command of their own.
-    parts = {"recover-upgrade", "recover-apply", "worker-backends"}
+    # These are parts of upgrade, apply and add-master, and have no command of their own.
+    parts = {"recover-upgrade", "recover-apply", "worker-backends", "prepare-control-plane"}
     assert {row.change for row in TABLE if row.change} == changes_of(of_pools=False).keys() - parts
 
 

@@ -79,7 +79,8 @@ def name_of(cluster: Cluster, options: EndpointOptions, new_masters: Sequence[Ho
     if options.address:
         return split_host_port(options.address)[0]
     future = cluster.model_copy(update={"masters": (*cluster.masters, *new_masters)})
-    return options.vip or choose_hosts(future, options.balancers)[0].address
+    balancers = choose_hosts(future, options.balancers) if options.balancers else future.masters
+    return options.vip or balancers[0].address
 
 
 def _port(cluster: Cluster, hosts: Sequence[Host], vip: str) -> int:

@@ -101,9 +101,10 @@ class Growth:
     def plan_again(self, planner: Planner, session: Session) -> Plan:
         """Return the plan of one round, with what a resume needs for the later ones."""
         request = self.request
-        if request.endpoint and session.cluster.settings.masters_from_reference:
+        name = target.name_of(session.cluster, request.endpoint, request.hosts) if request.endpoint else ""
+        if session.cluster.settings.masters_from_reference:
             # A later change of a certificate that kubelets also get would break a kubectl logs or exec.
-            session.planning.expect_endpoint(target.name_of(session.cluster, request.endpoint, request.hosts))
+            session.planning.expect_endpoint(name)
         plan = planner(session)
         if plan.kind.precedes_join:
             plan = plan.model_copy(update={"allow_even": request.allow_even, "drain": request.drain})

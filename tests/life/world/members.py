@@ -6,6 +6,7 @@ import json
 import shutil
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.local.files import sha256
 from scaler.host.read.etcd import database as etcd_database
 from scaler.host.read.etcd import log as etcd_log
 from scaler.model.etcd import SnapshotStatus
@@ -67,7 +68,7 @@ class Members(restore.RestorableCluster):
     def _snapshot(self, target: Path, *_: object, **__: object) -> SnapshotStatus:
         self.etcd._change()
         self.etcd.snapshots.append(self.save(target))
-        return SnapshotStatus(hash=1, revision=self.etcd.revision)
+        return SnapshotStatus(hash=1, revision=self.etcd.revision).model_copy(update={"sha256": sha256(target)})
 
     def _stop(self, machine: Machine, unit: str) -> None:
         if unit == ETCD and machine.host.name in self.apart:

@@ -27,6 +27,7 @@ PROMOTION = (
 DRAIN = f"{PROMOTION} --ignore-daemonsets"
 POOL = "--pool --autoscaler --rollback --verify"
 SERVER = "--password-file --key-pair --security-group --hostname --resend"
+ENDPOINT = "--vip --loadbalancers --address --allow-runtime-restart"
 SIZE = "--to --at-least --at-most"
 NEW = "--prepare --commit --allow-untested"
 # For each kind and command line, the options that are used, that get a warning, and that are refused.
@@ -74,9 +75,10 @@ OPTIONS = {
     ("own", "add-master w6"): (
         f"--name --allow-even {NEW} {PROMOTION}",
         "--user --port --key --ssh-config",
-        f"--node-ip {SERVER}",
+        # Their values here name no endpoint.
+        f"--node-ip {SERVER} {ENDPOINT}",
     ),
-    ("cloud", "add-master i-1"): (f"--allow-even {SERVER}", f"{HOST} {NEW} {PROMOTION}", ""),
+    ("cloud", "add-master i-1"): (f"--allow-even {SERVER}", f"{HOST} {NEW} {PROMOTION}", ENDPOINT),
     ("own", "runs resume"): ("--allow-untested --commit", "", ""),
     ("cloud", "runs resume"): ("--allow-untested", "--commit", ""),
     ("own", "runs rollback 1"): ("--commit", "", ""),
