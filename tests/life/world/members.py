@@ -68,7 +68,7 @@ class Members(restore.RestorableCluster):
     def _snapshot(self, target: Path, *_: object, **__: object) -> SnapshotStatus:
         self.etcd._change()
         self.etcd.snapshots.append(self.save(target))
-        return SnapshotStatus(hash=1, revision=self.etcd.revision).model_copy(update={"sha256": sha256(target)})
+        return SnapshotStatus(hash=1, revision=self.etcd.revision, sha256=sha256(target))
 
     def _stop(self, machine: Machine, unit: str) -> None:
         if unit == ETCD and machine.host.name in self.apart:
