@@ -90,11 +90,12 @@ def _next_session(command: ChangeCommand, earlier: Session) -> Session:
 
 
 def _with_way_out(error: ScalerError, session: Session, result: CombinedResult) -> ScalerError:
-    """Return ``error``, which has ended the command between two runs, with the commands that continue."""
-    known = history.History(history.runs(session.name))
+    """Return ``error`` with the commands that continue, if it has ended the command between two runs."""
+    all_runs = history.runs(session.name)
     _, last_outcome = result.runs[-1]
-    next_step = known.next_step(known.runs[last_outcome.run]) or "run the same command again"
-    own_hint = error.hint.replace("; nothing was changed", "").removesuffix("nothing was changed")
-    if "scaler runs " not in own_hint:
+    if all_runs[-1].name == last_outcome.run:
+        next_step = history.History(all_runs).next_step(all_runs[-1]) or "run the same command again"
+        # The earlier rounds have changed the cluster.
+        own_hint = error.hint.removesuffix("nothing was changed").rstrip("; ")
         error.hint = "; then: ".join(filter(None, [own_hint, next_step]))
     return error
