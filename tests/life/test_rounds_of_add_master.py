@@ -1,7 +1,5 @@
 """add-master with a new endpoint, on a cluster that scaler built."""
 
-lazy import pytest
-
 from scaler.errors import PreflightError
 from scaler.maintenance.endpoint import planning
 from tests.life.controller import Moment
@@ -32,7 +30,7 @@ def test_a_resume_continues_to_the_endpoint():
         assert life.cluster._read().settings.api_endpoint == ENDPOINT
 
 
-def test_a_refusal_of_a_later_round_says_that_the_earlier_ones_are_done(monkeypatch: pytest.MonkeyPatch):
+def test_a_refusal_of_a_later_round_says_that_the_earlier_ones_are_done(monkeypatch):
     prepare = planning.prepare
 
     def only_in_advance(session, *arguments, **options):
