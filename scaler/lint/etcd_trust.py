@@ -6,12 +6,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
-from cryptography import x509
+lazy from cryptography import x509
 
 from scaler import assets
 from scaler.lint.rules import defect
 from scaler.model.endpoints import is_loopback
 from scaler.pki import bundles, names
+from scaler.pki.certificates import is_ca
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -102,15 +103,8 @@ def kubelet_certificates(installed: Iterable[Installed]) -> KubeletCertificates:
         found.other_cas.extend(bundles.certificates("\n".join(each.unit.cas.values())))
         flag = each.component.flag
         signer = flag("cluster-signing-kubelet-client-cert-file") or flag("cluster-signing-cert-file")
-        found.signers.extend(filter(_is_ca, each.certificates(signer)[:1]))
+        found.signers.extend(filter(is_ca, each.certificates(signer)[:1]))
     return KubeletCertificates(*(list(dict.fromkeys(certificates)) for certificates in found))
-
-
-def _is_ca(certificate: x509.Certificate) -> bool:
-    try:
-        return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
-    except x509.ExtensionNotFound:
-        return certificate.version is x509.Version.v1
 
 
 def check(host: str, etcd: Installed, kubelets: KubeletCertificates) -> list[LintFinding]:
