@@ -4,7 +4,7 @@ A listener without TLS on loopback stays: backups and monitoring use it, and can
 """
 
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from scaler.errors import PreflightError
 from scaler.install.reference.master import APISERVER, ETCD
@@ -80,10 +80,9 @@ class Member(NamedTuple):
         """Return how scaler queries the running member; ``like`` has the settings that do not depend on TLS."""
         urls = [urlsplit(url) for url in self.urls("listen-client-urls")]
         with_tls = [url for url in urls if url.scheme == "https"]
-        names = [url.hostname or "" for url in with_tls or urls]
         values = like.model_dump(exclude={"ca", "certificate", "key"})
         values["plain_http"] = not with_tls
-        values["loopback"] = any(name in _ALL_ADDRESSES or is_loopback(name) for name in names)
+        values["loopback"] = any(map(_includes_loopback, with_tls or urls))
         if with_tls:
             values["ca"] = self.setting("trusted-ca-file") or like.ca
             values["certificate"] = self.setting("cert-file")
@@ -130,8 +129,11 @@ def _etcd_settings(member: Member) -> dict[str, str]:
 
 def _has_tls_on_loopback(member: Member) -> bool:
     urls = map(urlsplit, member.urls("listen-client-urls"))
-    names = [url.hostname or "" for url in urls if url.scheme == "https"]
-    return any(name in _ALL_ADDRESSES or is_loopback(name) for name in names)
+    return any(url.scheme == "https" and _includes_loopback(url) for url in urls)
+
+
+def _includes_loopback(listener: SplitResult) -> bool:
+    return listener.hostname in _ALL_ADDRESSES or is_loopback(listener.hostname or "")
 
 
 def _field_of(flag: str) -> tuple[str, str]:
