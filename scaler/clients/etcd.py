@@ -313,7 +313,7 @@ class Etcdctl:
         return other
 
     def snapshot(self, target: Path, progress: Callable[[str], None] = lambda _: None) -> SnapshotStatus:
-        """Save a snapshot on a member, and copy it to ``target`` while the member checks its structure.
+        """Save a snapshot on a member, and copy it to ``target`` meanwhile; the member checks its structure.
 
         Raises PreflightError, before anything is written, if this machine or every member lacks the room. After another
         error, the caller must delete ``target``.
@@ -328,10 +328,13 @@ class Etcdctl:
         seconds = seconds_for(before.db_size, _SLOW_SECONDS)
         try:
             progress(Gauge(f"{host.name}: saving {before.db_size / 1e6:.0f} MB"))
-            self._run_on(host, ["snapshot", "save", path], [LOCAL], seconds=seconds)
+            meter = Meter(f"copying from {host.name}", progress)
+            meter.expect(before.db_size)
+            # One thread: the inspection follows the saving.
             with Threads(1) as pool:
+                saving = pool.submit(self._run_on, host, ["snapshot", "save", path], [LOCAL], seconds=seconds)
                 inspection = pool.submit(self._inspect_snapshot, host, path, seconds)
-                sha256 = self._ssh.fetch_snapshot(host, path, target, Meter(f"copying from {host.name}", progress))
+                sha256 = self._ssh.fetch_snapshot(host, path, target, meter, saving)
             # The snapshot has at least the revision that its member had before.
             status = inspection.result() or SnapshotStatus(hash=int(sha256[:8], 16), revision=before.header.revision)
             return status.model_copy(update={"sha256": sha256})

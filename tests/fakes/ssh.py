@@ -7,6 +7,7 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
+lazy from concurrent.futures import Future
 
 from scaler.clients.ssh import SshResult
 from scaler.errors import UNREACHABLE_HINT, IntegrityError, ScalerError, UnreachableError
@@ -226,7 +227,8 @@ class FakeSsh:
             raise IntegrityError(f"the file on {host.name} has a different SHA-256")
         target.write_text(text)
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object, saving: Future[str]) -> str:
+        saving.result()
         self.fetch(host, path, target)
         return hashlib.sha256(target.read_bytes()).hexdigest()
 

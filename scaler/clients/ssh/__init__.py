@@ -28,6 +28,7 @@ lazy from scaler.clients.ssh.transport import BUSY_TIMEOUT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Sequence
+    from concurrent.futures import Future
     from pathlib import Path
 
     from scaler.clients.clock import Clock
@@ -85,7 +86,7 @@ class SshFiles(Ssh, Protocol):
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically, if it has ``sha256``."""
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter, saving: Future[str]) -> str:
         """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256."""
 
 
@@ -133,9 +134,9 @@ class RetryingSsh:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
         self._ssh.fetch(host, path, target, meter, sha256=sha256)
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter, saving: Future[str]) -> str:
         """Copy a snapshot of etcd to this machine, without a retry; return its SHA-256."""
-        return self._ssh.fetch_snapshot(host, path, target, meter)
+        return self._ssh.fetch_snapshot(host, path, target, meter, saving)
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""

@@ -6,6 +6,7 @@ import hashlib
 import os
 import secrets
 import shlex
+from concurrent.futures import wait
 from contextlib import closing, contextmanager, suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -27,6 +28,7 @@ from scaler.model.snapshot_digest import SnapshotDigest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+    from concurrent.futures import Future
     from pathlib import Path
 
     from scaler.clients.meter import Meter
@@ -40,6 +42,10 @@ _CONNECTIONS = 10
 _IDLE_INTERPRETERS = 3
 # The timeout of a copy that sends or receives no data.
 _STREAM_SECONDS = 60.0
+# How often the new bytes of a file that grows are read.
+_FOLLOW_SECONDS = 0.5
+# A large file reaches the disk while it arrives, and not only afterwards.
+_BLOCKS_PER_FLUSH = 256
 
 
 class SshResult(NamedTuple):
@@ -144,7 +150,11 @@ class ParamikoSsh(SshConnections):
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Yield the content of the file ``path`` of ``host``; raises LostError if the stream stalls or breaks."""
-        line, before = self._as_root(host, ["cat", path])
+        return self._output_blocks(host, ["cat", path], path)
+
+    def _output_blocks(self, host: Host, argv: Sequence[str], path: str) -> Generator[bytes]:
+        """Yield the output of ``argv``, which reads ``path``."""
+        line, before = self._as_root(host, argv)
         with self._copying(host, path):
             writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
             with closing(reader.channel) as channel:
@@ -228,16 +238,21 @@ class ParamikoSsh(SshConnections):
         size_bytes = self._size(host, path)
         expected = sha256 or self._digest(host, path, size_bytes)
         found = hashlib.sha256()
-        with self._fetched(host, path, target, size_bytes, meter, found.update):
+        if meter:
+            meter.expect(size_bytes)
+        with _written(self.read_blocks(host, path), target, meter, found.update):
             if sha256 and found.hexdigest() != sha256:
                 raise IntegrityError(f"the file on {host.name} has a different SHA-256")
             if found.hexdigest() != expected:
                 raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
-        """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256."""
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter, saving: Future[str]) -> str:
+        """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256.
+
+        The copy begins while etcdctl is ``saving`` it, and raises the error of that.
+        """
         found = SnapshotDigest()
-        with self._fetched(host, path, target, self._size(host, path), meter, found.update):
+        with _written(self._follow_snapshot(host, path, saving), target, meter, found.update):
             if not found.matches_end():
                 raise IntegrityError(
                     f"{host.name}: the snapshot is damaged: the digest at its end does not match its data",
@@ -245,32 +260,17 @@ class ParamikoSsh(SshConnections):
                 )
         return found.hexdigest()
 
-    @contextmanager
-    def _fetched(
-        self, host: Host, path: str, target: Path, size_bytes: int, meter: Meter | None, add: Callable[[bytes], None]
-    ) -> Iterator[None]:
-        """Copy a file, and ``add`` each block to a digest; the copy becomes ``target`` unless the body raises."""
-        if meter:
-            meter.expect(size_bytes)
-        # Another command may be copying the same file.
-        partial = target.with_name(f".{secrets.token_hex(4)}.{target.name}.partial")
-        try:
-            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            with os.fdopen(descriptor, "wb") as file, closing(self.read_blocks(host, path)) as blocks:
-                for block in blocks:
-                    add(block)
-                    file.write(block)
-                    if meter:
-                        meter.add(len(block))
-            yield
-            disk.move(partial, target)
-        except LostError as e:
-            # Reading has changed nothing on the host.
-            raise UnreachableError(e.message, hint=e.hint) from e
-        except OSError as e:
-            raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
-        finally:
-            partial.unlink(missing_ok=True)
+    def _follow_snapshot(self, host: Host, path: str, saving: Future[str]) -> Generator[bytes]:
+        """Yield the bytes of a snapshot as they are written; etcdctl gives the file its name at the end."""
+        next_byte = 1
+        while not wait([saving], timeout=_FOLLOW_SECONDS).done:
+            # The file may not exist yet, or have its name by now.
+            argv = ["sh", "-c", 'tail -c "$0" "$1" || true', f"+{next_byte}", f"{path}.part"]
+            for block in self._output_blocks(host, argv, path):
+                next_byte += len(block)
+                yield block
+        saving.result()
+        yield from self._output_blocks(host, ["tail", "-c", f"+{next_byte}", path], path)
 
     def _size(self, host: Host, path: str) -> int:
         return int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0)
@@ -310,6 +310,34 @@ def _send_blocks(channel: paramiko.Channel, blocks: Iterable[bytes]) -> None:
         if channel.exit_status_ready():
             break
     channel.shutdown_write()
+
+
+@contextmanager
+def _written(
+    blocks: Generator[bytes], target: Path, meter: Meter | None, add: Callable[[bytes], None]
+) -> Iterator[None]:
+    """Write ``blocks`` to a file, and ``add`` each to a digest; the file becomes ``target`` unless the body raises."""
+    # Another command may be copying the same file.
+    partial = target.with_name(f".{secrets.token_hex(4)}.{target.name}.partial")
+    try:
+        descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with os.fdopen(descriptor, "wb") as file, closing(blocks):
+            for number, block in enumerate(blocks, start=1):
+                add(block)
+                file.write(block)
+                if number % _BLOCKS_PER_FLUSH == 0:
+                    os.fsync(descriptor)
+                if meter:
+                    meter.add(len(block))
+        yield
+        disk.move(partial, target)
+    except LostError as e:
+        # Reading has changed nothing on the host.
+        raise UnreachableError(e.message, hint=e.hint) from e
+    except OSError as e:
+        raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
+    finally:
+        partial.unlink(missing_ok=True)
 
 
 def _skip_greeting(reader: paramiko.ChannelFile) -> None:

@@ -4,6 +4,7 @@ import hashlib
 import json
 import shutil
 from typing import TYPE_CHECKING, Any
+lazy from concurrent.futures import Future
 
 import pytest
 
@@ -85,7 +86,8 @@ class Shells:
     def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
         raise AssertionError(f"{host.name}: {path} is copied to {target} without etcd's digest {sha256}")
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object, saving: Future[str]) -> str:
+        saving.result()
         del host
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")

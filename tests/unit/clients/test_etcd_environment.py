@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from typing import TYPE_CHECKING
+lazy from concurrent.futures import Future
 
 import pytest
 
@@ -55,7 +56,8 @@ class Login:
     def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
         del sha256, host, path, target
 
-    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object, saving: Future[str]) -> str:
+        saving.result()
         del host, path, target
         return "0" * 64
 

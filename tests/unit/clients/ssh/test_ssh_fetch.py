@@ -6,6 +6,7 @@ import hashlib
 import io
 import os
 import subprocess
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
@@ -164,13 +165,19 @@ def test_a_known_digest_is_verified_without_the_host(
     assert not any("sha256sum" in line for line in shell.lines)
 
 
+def saved() -> Future[str]:
+    saving = Future[str]()
+    saving.set_result("")
+    return saving
+
+
 @pytest.mark.parametrize("size", [512, BLOCK_BYTES - 16, BLOCK_BYTES, 2 * BLOCK_BYTES + 512])
 def test_a_snapshot_is_verified_by_the_digest_at_its_end(
     ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path, size: int
 ) -> None:
     data = os.urandom(size)
     remote.write_bytes(data + hashlib.sha256(data).digest())
-    assert ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print)) == sha256(remote)
+    assert ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print), saved()) == sha256(remote)
     assert (tmp_path / "etcd.db").read_bytes() == remote.read_bytes()
     assert not any("sha256sum" in line for line in shell.lines)
 
@@ -179,7 +186,37 @@ def test_a_snapshot_is_verified_by_the_digest_at_its_end(
 def test_a_damaged_snapshot_is_not_kept(ssh: ParamikoSsh, remote: Path, tmp_path: Path, content: bytes) -> None:
     remote.write_bytes(content)
     with pytest.raises(IntegrityError, match="m1: the snapshot is damaged"):
-        ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print))
+        ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print), saved())
+    assert here(tmp_path) == []
+
+
+def test_a_snapshot_is_copied_while_it_is_saved(ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path) -> None:
+    data = os.urandom(3 * BLOCK_BYTES)
+    content = data + hashlib.sha256(data).digest()
+    part, saving = remote.with_name(f"{remote.name}.part"), Future[str]()
+    remote.unlink()
+
+    def finish() -> None:
+        part.write_bytes(content)
+        part.rename(remote)
+        saving.set_result("")
+
+    def grow(size: int) -> None:
+        part.write_bytes(content[:size])
+
+    changes = iter([lambda: None, lambda: grow(100), lambda: grow(BLOCK_BYTES + 7), finish, lambda: None])
+    shell.between = [lambda: next(changes)()]
+    assert ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print), saving) == sha256(remote)
+    assert (tmp_path / "etcd.db").read_bytes() == content
+    assert f"+{BLOCK_BYTES + 8}" in shell.lines[-1]
+
+
+def test_a_failure_of_the_saving_leaves_no_copy(ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path) -> None:
+    remote.rename(f"{remote}.part")
+    saving = Future[str]()
+    shell.between = [lambda: saving.set_exception(ScalerError("m1: no space left on device"))]
+    with pytest.raises(ScalerError, match="no space left"):
+        ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print), saving)
     assert here(tmp_path) == []
 
 
