@@ -26,20 +26,9 @@ pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 HOSTS = (*MASTERS, *WORKERS)
 UNIT = "/etc/systemd/system/etcd.service"
-BEFORE_PROMOTION = [
-    ("step-intent", "master_addresses_added"),
-    ("step-done", "master_addresses_added"),
-    ("step-intent", "etcd_moved_to_tls"),
-    ("step-done", "etcd_moved_to_tls"),
-    ("step-done", "master_staged"),
-    ("step-done", "learner_started"),
-]
-AFTER_PROMOTION = [
-    ("step-done", "member_promoted"),
-    ("step-done", "inventory_written"),
-    ("step-done", "endpoint_balancers_installed"),
-    ("step-done", "endpoint_written"),
-]
+# The beginning of a step, with its hosts.
+type Moment = tuple[str, ...]
+LAST_TO_ROLL_BACK = ("learner_caught_up", "m2")
 
 
 def hard_way(home: Path) -> Iterator[Foreign]:
@@ -60,11 +49,23 @@ def add_master(foreign: Foreign) -> list[str]:
     return ["add-master", *hosts, f"--vip={moving(foreign).vip}"]
 
 
-def kill_at(cluster: MovingCluster, kind: str, step: str, *argv: str) -> None:
+def kill_at_next_step(cluster: MovingCluster, passed: set[Moment], *argv: str) -> Moment | None:
+    """Kill a command in the first step that is not among ``passed``, and add that; None if the command succeeds."""
+    moment = None
     with cluster.start(*argv, "--yes", output="jsonl") as process:
-        read_until(process, kind, step)
-        process.kill()
+        for event in map(json.loads, process.stdout):
+            if event.get("kind") == "step-intent" and (event["step"], *event["hosts"]) not in passed:
+                moment = (event["step"], *event["hosts"])
+                passed.add(moment)
+                process.kill()
+                break
+    assert moment or event["exit_code"] == 0, (sorted(passed), event.get("error") or event)
     wait_until(lambda: not cluster.kube.within(2).why_not_ready(), "the API is back", timeout=120)
+    return moment
+
+
+def unfinished_runs(cluster: MovingCluster) -> list[str]:
+    return [each["run"] for each in cluster.does("runs", "list", "--unfinished")["runs"]]
 
 
 def must_be_highly_available(cluster: MovingCluster) -> None:
@@ -73,10 +74,10 @@ def must_be_highly_available(cluster: MovingCluster) -> None:
     assert [*map(cluster.peers, WORKERS)] == [{f"{cluster.vip}:8443"}] * 2
     assert cluster.does("adopt", "--refresh")["differences"] == []
     assert "refused_commands" not in (cluster.inventory / "group_vars/all.yml").read_text()
-    assert cluster.does("runs", "list", "--unfinished")["runs"] == []
+    assert unfinished_runs(cluster) == []
 
 
-class TestKilled:
+class TestRolledBack:
     @pytest.fixture(scope="class")
     @staticmethod
     def foreign(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
@@ -96,25 +97,31 @@ class TestKilled:
         _, *clients = result["error"]["message"].splitlines()
         assert (result["exit_code"], clients) == (5, ["m1: /etc/crontab", naming("n1", "connected")])
 
-    @pytest.mark.parametrize(("kind", "step"), BEFORE_PROMOTION)
-    def test_a_rollback_restores_each_byte(self, foreign: Foreign, kind: str, step: str) -> None:
+    def test_before_the_promotion_a_rollback_restores_each_byte(self, foreign: Foreign) -> None:
         cluster = moving(foreign)
         before = cluster.files("m1", *WORKERS)
-        kill_at(cluster, kind, step, *add_master(foreign))
-        (run,) = cluster.does("runs", "list", "--unfinished")["runs"]
-        cluster.does("runs", "rollback", run["run"], "--yes")
-        assert differences(before, cluster.files("m1", *WORKERS)) == []
-        assert foreign.shell("m1", "etcdctl member list").count("http://127.0.0.1:23") == 2
-        assert cluster.does("runs", "list", "--unfinished")["runs"] == []
+        passed = set[Moment]()
+        while LAST_TO_ROLL_BACK not in passed:
+            moment = kill_at_next_step(cluster, passed, *add_master(foreign))
+            (run,) = unfinished_runs(cluster)
+            cluster.does("runs", "rollback", run, "--yes")
+            assert differences(before, cluster.files("m1", *WORKERS)) == [], moment
+            assert foreign.shell("m1", "etcdctl member list").count("http://127.0.0.1:23") == 2, moment
+            assert unfinished_runs(cluster) == [], moment
 
-    def test_each_resume_continues_to_the_endpoint(self, foreign: Foreign) -> None:
+
+class TestResumed:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def foreign(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
+        yield from hard_way(tmp_path_factory.mktemp("home"))
+
+    def test_killed_at_each_step_it_continues_to_the_endpoint(self, foreign: Foreign) -> None:
         cluster = moving(foreign)
-        argv = add_master(foreign)
-        for kind, step in (*BEFORE_PROMOTION[1:], *AFTER_PROMOTION):
-            kill_at(cluster, kind, step, *argv)
-            is_between_runs = not cluster.does("runs", "list", "--unfinished")["runs"]
-            argv = add_master(foreign) if is_between_runs else ["runs", "resume"]
-        cluster.does(*argv, "--yes")
+        argv, passed = add_master(foreign), set[Moment]()
+        while kill_at_next_step(cluster, passed, *argv):
+            argv = ["runs", "resume"] if unfinished_runs(cluster) else add_master(foreign)
+        assert {"etcd_moved_to_tls", "member_promoted", "endpoint_written"} <= {step for step, *_ in passed}
         must_be_highly_available(cluster)
 
 
