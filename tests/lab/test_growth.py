@@ -53,7 +53,7 @@ def kill_at_next_step(cluster: MovingCluster, passed: set[Moment], *argv: str) -
     """Kill a command in the first step that is not among ``passed``, and add that; None if the command succeeds."""
     moment = None
     with cluster.start(*argv, "--yes", output="jsonl") as process:
-        for event in map(json.loads, process.stdout):
+        for event in map(json.loads, process.stdout or ()):
             if event.get("kind") == "step-intent" and (event["step"], *event["hosts"]) not in passed:
                 moment = (event["step"], *event["hosts"])
                 passed.add(moment)

@@ -196,16 +196,17 @@ def test_a_snapshot_is_copied_while_it_is_saved(ssh: ParamikoSsh, shell: Shell, 
     part, saving = remote.with_name(f"{remote.name}.part"), Future[str]()
     remote.unlink()
 
-    def finish() -> None:
-        part.write_bytes(content)
-        part.rename(remote)
-        saving.set_result("")
+    sizes = [100, BLOCK_BYTES + 7]
 
-    def grow(size: int) -> None:
-        part.write_bytes(content[:size])
+    def change_between_reads() -> None:
+        if sizes:
+            part.write_bytes(content[: sizes.pop(0)])
+        elif not saving.done():
+            part.write_bytes(content)
+            part.rename(remote)
+            saving.set_result("")
 
-    changes = iter([lambda: None, lambda: grow(100), lambda: grow(BLOCK_BYTES + 7), finish, lambda: None])
-    shell.between = [lambda: next(changes)()]
+    shell.between = [change_between_reads]
     assert ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print), saving) == sha256(remote)
     assert (tmp_path / "etcd.db").read_bytes() == content
     assert f"+{BLOCK_BYTES + 8}" in shell.lines[-1]
