@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import copy
 import json
+import re
 import shlex
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
@@ -516,7 +517,10 @@ def etcdctl_line(settings: Settings, host: Host) -> str:
 
 
 def _reason(err: str) -> str:
-    """Return the reason in ``err``: a fatal log line, else the last line that is no log line, which are in JSON."""
+    """Return the reason in ``err``: a failure of TLS, a fatal log line, or the last line that is not in JSON."""
+    # etcdctl tries again until its timeout, and has this cause only in a log line.
+    if failure := re.search(r'\btls: [^"\\]+|\bx509: [^"\\]+', err):
+        return failure[0].strip()
     lines = [line for line in err.splitlines() if line.strip()]
     for line in lines:
         with suppress(ValueError, TypeError, KeyError):

@@ -372,6 +372,22 @@ def test_a_member_that_is_stopped_removed_or_cut_off_is_skipped(etcd: Etcdctl, s
     assert len(etcd.members()) == 2
 
 
+@pytest.mark.parametrize(
+    ("prefix", "cause"),
+    [
+        ("transport: authentication handshake failed", "x509: certificate has expired or is not yet valid"),
+        ("transport: authentication handshake failed", "tls: failed to verify certificate: x509: unknown authority"),
+        ("error reading server preface: remote error", "tls: unknown certificate authority"),
+    ],
+)
+def test_a_failure_of_tls_is_not_reported_as_a_timeout(etcd: Etcdctl, shells: Shells, prefix: str, cause: str) -> None:
+    entry = {"level": "warn", "error": f'latest balancer error: connection error: desc = "{prefix}: {cause}"'}
+    shells.silent, shells.refused = {"m1", "m2"}, f"{json.dumps(entry)}\n{HANGS}"
+    with pytest.raises(EtcdError) as raised:
+        etcd.members()
+    assert raised.value.message.endswith(f"on m1: {cause}")
+
+
 def test_a_change_that_timed_out_is_not_sent_to_another_member(etcd: Etcdctl, shells: Shells) -> None:
     shells.silent, shells.refused = {"m1"}, HANGS
     with pytest.raises(EtcdError):
