@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 HOSTS = (*MASTERS, *WORKERS)
 UNIT = "/etc/systemd/system/etcd.service"
-# The beginning of a step, with its hosts.
+# The beginning of a step or the end of a round, with its hosts.
 type Moment = tuple[str, ...]
 LAST_TO_ROLL_BACK = ("learner_caught_up", "m2")
 
@@ -50,12 +50,13 @@ def add_master(foreign: Foreign) -> list[str]:
 
 
 def kill_at_next_step(cluster: MovingCluster, passed: set[Moment], *argv: str) -> Moment | None:
-    """Kill a command in the first step that is not among ``passed``, and add that; None if the command succeeds."""
+    """Kill a command at the first moment that is not among ``passed``, and add that; None if the command succeeds."""
     moment = None
     with cluster.start(*argv, "--yes", output="jsonl") as process:
         for event in map(json.loads, process.stdout or ()):
-            if event.get("kind") == "step-intent" and (event["step"], *event["hosts"]) not in passed:
-                moment = (event["step"], *event["hosts"])
+            reached = (event.get("step") or event.get("kind"), *event.get("hosts", ()))
+            if event.get("kind") in {"step-intent", "run-ended"} and reached not in passed:
+                moment = reached
                 passed.add(moment)
                 process.kill()
                 break

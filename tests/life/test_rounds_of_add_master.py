@@ -44,3 +44,29 @@ def test_a_refusal_of_a_later_round_says_that_the_earlier_ones_are_done(monkeypa
         assert (result.code, result.data["added"]) == (2, ["m2", "m3"])
         assert result.error["hint"] == naming("free it", "same command")
         assert "nothing was changed" not in result.error["hint"]
+
+
+def test_a_master_that_needs_a_repair_gets_it_with_the_move():
+    with living() as life:
+        life.delete_node("m3")
+        result = life.controller.run(f"add-master m3 --address {ENDPOINT}")
+        assert result.code == 0, result.error
+        assert changes(result) == ["add-master", "set-endpoint"]
+        assert result.data["added"] == []
+        assert life.status().code == 0
+
+
+def test_the_same_command_continues_an_unfinished_move():
+    with living("one master") as life:
+        life.kill(LINE, Moment("endpoint_written", 1))
+        life.wait()
+        result = life.controller.run(LINE)
+        assert (result.code, changes(result)) == (0, ["set-endpoint"])
+        assert life.status().code == 0
+
+
+def test_the_same_command_again_changes_nothing():
+    with living("one master") as life:
+        life.controller.run(LINE)
+        result = life.controller.run(LINE)
+        assert (result.code, result.data["plan"]["steps"]) == (0, [])

@@ -16,6 +16,7 @@ from scaler.control_plane.add import repair_recipe
 from scaler.control_plane.endpoint import addresses_of
 from scaler.control_plane.load_balancers import files as balancer_files
 from scaler.control_plane.steps import membership
+from scaler.engine import history
 from scaler.errors import PreflightError
 from scaler.maintenance.endpoint import planning as endpoint
 from scaler.maintenance.endpoint import target
@@ -36,6 +37,7 @@ lazy from scaler.session.session import Session
 type Planner = Callable[[Session], Plan]
 
 _COMMAND = "add-master"
+_MOVE = "set-endpoint"
 
 
 class Request(NamedTuple):
@@ -69,7 +71,7 @@ class Growth:
         planners: dict[str, Planner] = {
             recipe.CHANGE: self._plan_preparation,
             _COMMAND: self._plan_masters,
-            "set-endpoint": self._plan_endpoint,
+            _MOVE: self._plan_endpoint,
             "restarts": self._plan_restarts,
         }
         names = list(planners) if self.request.endpoint else list(planners)[:2]
@@ -77,8 +79,8 @@ class Growth:
             self.request = self.request._replace(hosts=resumed.joining)
             names = names[names.index(resumed.change) :]
             planners[resumed.change] = plan_rest
-        elif self.request.endpoint and not self._new_hosts(session.cluster):
-            names = names[2:]
+        elif self.request.endpoint and not self._new_hosts(session.cluster) and _is_moving(session.cluster):
+            names = names[names.index(_MOVE) :]
         if self.request.endpoint and self.request.endpoint.prepare:
             session.allow_preparation()
         self._read_obstacles = session.current_obstacles
@@ -203,6 +205,11 @@ def _as_running(session: Session, row: rows.MembershipRow) -> rows.MembershipRow
     if session.planning.earlier_rounds.moves_etcd:
         return rows.etcd_list(row.owner, [row.owner])
     return row
+
+
+def _is_moving(cluster: Cluster) -> bool:
+    """Return whether a move of the endpoint is unfinished; the rounds before it have ended then."""
+    return any(run.change == _MOVE for run in history.unfinished(history.runs(cluster.name)))
 
 
 def _has_balancers(cluster: Cluster) -> bool:
