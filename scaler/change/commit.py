@@ -16,7 +16,7 @@ from scaler.clients.local.git import FileHistory, WorkTree
 from scaler.clients.local.process import ProcessError
 from scaler.errors import InputError, ScalerError
 from scaler.inventory import api_endpoint, fenced
-from scaler.inventory.sources import files_of
+from scaler.inventory.sources import Sources, files_of
 from scaler.model.findings import Finding, as_error, refuse
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import CombinedPlan
@@ -67,6 +67,9 @@ def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
     if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
         with suppress(InputError):
             files += api_endpoint.files_with_variable(cluster)
+    if isinstance(plan, CombinedPlan) and plan.change in cluster.settings.refused_commands:
+        # Its rounds remove the obstacles, and then their entries.
+        files += [each.path for each in Sources(cluster.hosts_file, cluster.directory).definitions("refused_commands")]
     return files
 
 

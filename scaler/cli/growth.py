@@ -30,16 +30,19 @@ def carry_out(command: ChangeCommand, session: Session, growth: Growth) -> None:
         clusters = list(clusters_after(session.cluster, plan.rounds))
         apply_view.show_plan(plan, clusters, verbose=command.flags.verbose, plan_only=command.flags.plan)
     result = CombinedResult(plan)
-    if command.confirm(session, proposal) and growth.rounds:
+    if command.confirm(session, proposal):
         change.begin_rounds(session, plan)
         try:
             _run_rounds(command, growth, committer, result)
+            # Also without a round: an earlier command may have been killed in its last step.
+            if not any(outcome.failed for _, outcome in result.runs):
+                growth.update_inventory(_next_session(command, session))
         except ScalerError as e:
             if not result.runs:
                 raise
             result.error = _with_way_out(e, session, result)
         finally:
-            if committer and result.runs:
+            if committer and (result.runs or not growth.rounds):
                 change.commit(committer)
     apply_view.report_result(command.report, result, session.cluster, plan_only=command.flags.plan)
 
@@ -70,7 +73,6 @@ def _run_rounds(command: ChangeCommand, growth: Growth, committer: Committer | N
             # What earlier rounds have reported about the work that this one has done.
             left_for_later = (POSTPONED_RESTART.cause, "etcd-servers-incomplete")
             report.retract([each for each in earlier if each.cause in left_for_later])
-    growth.update_inventory(_next_session(command, growth.rounds[0].session))
 
 
 def _plan_again(command: ChangeCommand, growth: Growth, confirmed: Round) -> Round:

@@ -16,10 +16,10 @@ _CLIENT, _REFUSED = "etcd_client", "refused_commands"
 
 
 def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
-    """Return the files that get other variables, for --commit."""
+    """Return the files that get another etcd_client, for --commit."""
     del plan
     sources = Sources(cluster.hosts_file, cluster.directory)
-    return InventoryEdits([each.path for name in (_CLIENT, _REFUSED) for each in sources.definitions(name)])
+    return InventoryEdits([each.path for each in sources.definitions(_CLIENT)])
 
 
 def set_etcd_client(cluster: Cluster, present: EtcdClient, wanted: EtcdClient, *, write: bool = True) -> None:

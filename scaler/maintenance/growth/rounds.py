@@ -128,6 +128,7 @@ class Growth:
         causes = {each.cause for each in self._read_obstacles(session, _COMMAND, dead=False) or ()}
         # The operator has named the site's load balancer.
         if causes <= ({refused_commands.UNKNOWN_BALANCERS} if self.request.endpoint else set()):
+            self.progress("deleting the outdated refused_commands from the inventory")
             inventory.delete_workarounds(session.cluster)
 
     def _new_hosts(self, cluster: Cluster) -> list[Host]:
