@@ -46,6 +46,11 @@ def sources(module: str) -> dict[str, str]:
     return texts | {module: text}
 
 
+def command_reading(python: str, program: bytes, name: str) -> list[str]:
+    """Return the command that reads only ``program`` from its input, and runs it with the argument ``name``."""
+    return [python, "-c", f"import sys; exec(sys.stdin.buffer.read({len(program)}))", name]
+
+
 def _imports_in(text: str) -> Iterator[str]:
     for origin, names in _IMPORT.findall(text):
         if _path_of(origin).is_file():

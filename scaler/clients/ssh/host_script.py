@@ -97,8 +97,7 @@ def feed(
 def _before_input(host: Host, function: str, request: Mapping[str, object]) -> tuple[list[str], bytes]:
     """Return a command that reads only its program from the standard input, and that program."""
     program = _program("change", function, request, {}).encode()
-    loader = f"import sys; exec(sys.stdin.buffer.read({len(program)}))"
-    return [host.connection.python, "-c", loader, function], program
+    return host_sources.command_reading(host.connection.python, program, function), program
 
 
 def read[T: Value](

@@ -35,7 +35,7 @@ class ReadingProgram(str):
 def command(python: str) -> tuple[list[str], str]:
     """Return the command that starts an interpreter, and the beginning of its input."""
     program = host_sources.loader("scaler.host.interpreter", 1) + "module.serve()\n"
-    return [python, "-c", f"import sys; exec(sys.stdin.buffer.read({len(program)}))", "reads"], program
+    return host_sources.command_reading(python, program.encode(), "reads"), program
 
 
 class Interpreter:
