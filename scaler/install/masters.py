@@ -71,6 +71,8 @@ class Addition(NamedTuple):
     quota: int
     # etcd gets TLS before the hosts join, and they are planned again then.
     precedes_etcd_move: bool = False
+    # The paths of the certificates that this move replaces.
+    replaced_certificates: frozenset[str] = frozenset()
 
 
 class Installation(NamedTuple):

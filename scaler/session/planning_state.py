@@ -42,6 +42,8 @@ class PlanningState:
     without_dns: set[str] = field(default_factory=set)
     # The name of the API endpoint to which a later round moves the cluster.
     next_endpoint_name: str = ""
+    # The paths of the reference's certificates that an earlier round replaces.
+    replaced_certificates: frozenset[str] = frozenset()
     # What features keep under their own keys, as steps do in the context of a run.
     _states: dict[RunState[Any], Any] = field(default_factory=dict)
 
@@ -76,6 +78,10 @@ class PlanningState:
     def expect_endpoint(self, name: str) -> None:
         """Let the certificates of new API servers have ``name`` from the start."""
         self.next_endpoint_name = name
+
+    def expect_replacement_of(self, certificates: frozenset[str]) -> None:
+        """Let new masters be planned without ``certificates``, and so without the keys of their CAs."""
+        self.replaced_certificates = certificates
 
     def keep_dns_off(self, name: str) -> None:
         """Let the run keep the cluster's DNS pods off the new node ``name``."""

@@ -75,8 +75,16 @@ class RunningHosts:
         if is_etcd_default:
             # 0 leaves the quota unset on the new members, which then use the default too.
             quota = 0
-        moves_etcd = self._session.planning.earlier_rounds.moves_etcd
-        return Addition(new, self._group, names=sans_by_flag, files=files, quota=quota, precedes_etcd_move=moves_etcd)
+        planning = self._session.planning
+        return Addition(
+            new,
+            self._group,
+            names=sans_by_flag,
+            files=files,
+            quota=quota,
+            precedes_etcd_move=planning.earlier_rounds.moves_etcd,
+            replaced_certificates=planning.replaced_certificates,
+        )
 
     def check(self, addition: Addition) -> list[Finding]:
         """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""

@@ -11,7 +11,7 @@ from scaler.pki import alike, bundles
 from scaler.pki.certificates import Pair, check_ca
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -52,13 +52,16 @@ def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
     return cas
 
 
-def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
+def find_ca_keys(
+    parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime, replaced: Collection[str] = ()
+) -> dict[str, Pair]:
     """Return the certificate and key of each certificate's CA, by the path of the issued certificate.
 
     A CA's key is searched among ``keys`` and in the reference's files. Raises InputError with all key files that the
-    operator has to provide.
+    operator has to provide. The ``replaced`` certificates need none.
     """
-    texts, cas = [*keys, *(part.setup.text(path) for part in parts for path in part.setup.files)], issuers(parts)
+    texts = [*keys, *(part.setup.text(path) for part in parts for path in part.setup.files)]
+    cas = {path: ca for path, ca in issuers(parts).items() if path not in replaced}
     pairs = {
         path: Pair(ca.certificate.encode(), alike.key_of(ca.certificate, texts).encode()) for path, ca in cas.items()
     }

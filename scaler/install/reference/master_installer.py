@@ -274,7 +274,8 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
         must_be_private(path)
-    cas = master_credentials.find_ca_keys(parts, settings.pki_dir, map(user_files.read_text, keys), now)
+    key_texts = map(user_files.read_text, keys)
+    cas = master_credentials.find_ca_keys(parts, settings.pki_dir, key_texts, now, addition.replaced_certificates)
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
     # The reference lacks the endpoint's name if it was off during set-endpoint.
     names = {**addition.names, "--tls-cert-file": (*addition.names.get("--tls-cert-file", ()), settings.api_host)}

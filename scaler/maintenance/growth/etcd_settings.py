@@ -59,6 +59,14 @@ class Member(NamedTuple):
         return not (self.serves_clients and self.serves_peers)
 
     @property
+    def replaced_certificates(self) -> frozenset[str]:
+        """The paths of the certificates in place of which the move sets others, from its own CA."""
+        paths = [] if self.serves_peers else [self.setting("peer-cert-file")]
+        if not self.serves_clients:
+            paths += [self.setting("cert-file"), self.setup.setting(APISERVER, "etcd-certfile")]
+        return frozenset(filter(None, paths))
+
+    @property
     def kept_urls(self) -> list[str]:
         """The URLs without TLS at which local clients still reach the member after the move."""
         kept = []

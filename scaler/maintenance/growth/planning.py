@@ -6,13 +6,13 @@ from scaler.errors import PreflightError
 from scaler.install.reference.master import APISERVER, ETCD
 from scaler.maintenance.endpoint.served import ServedCertificates
 from scaler.maintenance.growth import etcd_clients, etcd_settings, inventory, recipe
-from scaler.maintenance.growth.steps.etcd import MOVE_ETCD, read_member, true_client
+from scaler.maintenance.growth.steps.etcd import read_member, true_client
 from scaler.model.findings import Finding
 from scaler.model.inventory import EtcdClient
 from scaler.session.refusals import obstacles_of
 from scaler.session.refused_commands import LACKS_ADDRESS
 lazy from scaler.maintenance.growth.etcd_settings import Member
-lazy from scaler.model.inventory import Cluster, Host
+lazy from scaler.model.inventory import Host
 lazy from scaler.model.plans.plan import Plan
 lazy from scaler.session.session import Session
 
@@ -91,10 +91,10 @@ def _findings(member: Member) -> Iterator[Finding]:
         yield Finding.impact("etcd-urls-change", message, subject=name)
 
 
-def as_running(session: Session, plan: Plan) -> Cluster:
-    """Return the session's cluster, with the etcd_client that reaches the member before ``plan`` has run."""
+def session_before_move(session: Session, member: Member, earlier_plans: Sequence[Plan]) -> Session:
+    """Return a session that plans a later round, while ``member`` still runs as it did before the first."""
     cluster = session.cluster
-    if not plan.has_step(MOVE_ETCD):
-        return cluster
-    client = true_client(cluster, read_member(session.ssh, cluster.etcd[0]))
-    return cluster.model_copy(update={"settings": cluster.settings.model_copy(update={"etcd_client": client})})
+    settings = cluster.settings.model_copy(update={"etcd_client": true_client(cluster, member)})
+    later = session.for_next_plan(cluster.model_copy(update={"settings": settings}), earlier_plans)
+    later.planning.expect_replacement_of(member.replaced_certificates)
+    return later

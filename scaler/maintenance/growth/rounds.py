@@ -21,6 +21,7 @@ from scaler.errors import PreflightError
 from scaler.maintenance.endpoint import planning as endpoint
 from scaler.maintenance.endpoint import target
 from scaler.maintenance.growth import inventory, planning, recipe
+from scaler.maintenance.growth.steps.etcd import read_member
 from scaler.model import membership as rows
 from scaler.model.findings import Finding
 from scaler.model.plans.endpoint import find_owner
@@ -28,6 +29,7 @@ from scaler.model.plans.plan import CombinedPlan
 from scaler.model.plans.step import Tag
 from scaler.network import load_balancers
 from scaler.session import refusals, refused_commands
+lazy from scaler.maintenance.growth.etcd_settings import Member
 lazy from scaler.model.drain import Drain
 lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.model.plans.endpoint_change import EndpointOptions
@@ -65,6 +67,7 @@ class Growth:
     progress: Callable[[str], None]
     rounds: list[Round] = field(default_factory=list)
     _read_obstacles: Callable[..., Sequence[Finding] | None] | None = None
+    _member: Member | None = None
 
     def plan_all(self, session: Session, resumed: Plan | None = None, plan_rest: Planner | None = None) -> None:
         """Plan the rounds that have steps; ``plan_rest`` plans the rest of the run of ``resumed``."""
@@ -138,7 +141,10 @@ class Growth:
     def _session_after(self, session: Session, earlier_plans: Sequence[Plan]) -> Session:
         if not earlier_plans:
             return session
-        return session.for_next_plan(planning.as_running(session, earlier_plans[0]), earlier_plans)
+        if not earlier_plans[0].has_step(Tag.MOVES_ETCD):
+            return session.for_next_plan(session.cluster, earlier_plans)
+        self._member = self._member or read_member(session.ssh, session.cluster.etcd[0])
+        return planning.session_before_move(session, self._member, earlier_plans)
 
     def _must_remove(self, cluster: Cluster, obstacles: Sequence[Finding], earlier_plans: Sequence[Plan]) -> None:
         """Raise PreflightError if an obstacle of add-master stays, or the new masters would lack an endpoint."""
