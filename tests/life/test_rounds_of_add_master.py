@@ -65,6 +65,16 @@ def test_the_same_command_continues_an_unfinished_move():
         assert life.status().code == 0
 
 
+def test_a_worker_that_is_still_down_is_still_left_out():
+    with living() as life:
+        life.power_off("w1")
+        life.wait()
+        line = f"add-master m3 --address {ENDPOINT}"
+        results = [life.controller.run(line) for _ in range(2)]
+        assert [result.code for result in results] == [2, 2]
+        assert results[1].error["message"] == naming("w1")
+
+
 def test_the_same_command_again_changes_nothing():
     with living("one master") as life:
         life.controller.run(LINE)

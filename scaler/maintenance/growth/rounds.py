@@ -67,6 +67,8 @@ class Growth:
     progress: Callable[[str], None]
     rounds: list[Round] = field(default_factory=list)
     _read_obstacles: Callable[..., Sequence[Finding] | None] | None = None
+    # Like that of a host which is down: a round with nothing else to do has left it out.
+    _findings_without_round: list[Finding] = field(default_factory=list)
     _member: Member | None = None
 
     def plan_all(self, session: Session, resumed: Plan | None = None, plan_rest: Planner | None = None) -> None:
@@ -102,6 +104,8 @@ class Growth:
             # An empty plan records that the resumed run is complete.
             if not plan.empty or (name != recipe.CHANGE and (plan.resumes or not self.request.endpoint)):
                 self.rounds.append(Round(plan, own_session, planners[name]))
+            else:
+                self._findings_without_round += plan.warnings
 
     def plan_again(self, planner: Planner, session: Session) -> Plan:
         """Return the plan of one round, with what a resume needs for the later ones."""
@@ -122,7 +126,8 @@ class Growth:
     def combined(self, cluster: Cluster) -> CombinedPlan:
         """Return the plan of the whole command."""
         plans = tuple(each.plan for each in self.rounds)
-        return CombinedPlan.of(plans, change=_COMMAND, cluster=cluster.name, adds_to="masters")
+        warnings = tuple(self._findings_without_round)
+        return CombinedPlan.of(plans, change=_COMMAND, cluster=cluster.name, adds_to="masters", warnings=warnings)
 
     def update_inventory(self, session: Session) -> None:
         """After the last round, delete what the inventory has about obstacles that are removed."""

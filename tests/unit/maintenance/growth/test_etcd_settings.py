@@ -104,6 +104,15 @@ def test_clients_keep_their_ca_if_only_the_peer_url_is_on_loopback() -> None:
     assert (moved(texts).setting("trusted-ca-file"), moved(texts).needs_move) == ("/ca", False)
 
 
+@pytest.mark.parametrize(("address", "replaced"), [("127.0.0.1", {"/server.crt", "/client.crt"}), ("10.0.0.1", set())])
+def test_only_the_certificates_of_a_port_that_moves_are_replaced(address: str, replaced: set[str]) -> None:
+    url = f"https://{address}:2379"
+    settings = PLAIN | {"listen-client-urls": url, "advertise-client-urls": url, "cert-file": "/server.crt"}
+    flags = f"--etcd-servers={url} --etcd-cafile=/ca.crt --etcd-certfile=/client.crt --etcd-keyfile=/client.key"
+    member = running(with_flags(settings) | {"/api.service": f"ExecStart=/bin/kube-apiserver {flags}\n"})
+    assert member.replaced_certificates == replaced
+
+
 def test_scaler_reaches_the_member_before_and_after_the_move() -> None:
     texts = with_flags(PLAIN) | {"/api.service": API}
     before = EtcdClient(plain_http=True, bin_dir="/bin")
