@@ -263,7 +263,7 @@ class ParamikoSsh(SshConnections):
     def _follow_snapshot(self, host: Host, path: str, saving: Future[str]) -> Generator[bytes]:
         """Yield the bytes of a snapshot as they are written; etcdctl gives the file its name at the end."""
         next_byte = 1
-        while not wait([saving], timeout=_FOLLOW_SECONDS).done:
+        while not wait([saving], timeout=scaled(_FOLLOW_SECONDS)).done:
             # The file may not exist yet, or have its name by now.
             argv = ["sh", "-c", 'tail -c "$0" "$1" || true', f"+{next_byte}", f"{path}.part"]
             for block in self._output_blocks(host, argv, path):
