@@ -67,8 +67,8 @@ def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
     if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
         with suppress(InputError):
             files += api_endpoint.files_with_variable(cluster)
-    if isinstance(plan, CombinedPlan) and plan.change in cluster.settings.refused_commands:
-        # Its rounds remove the obstacles, and then their entries.
+    if isinstance(plan, CombinedPlan) and plan.adds_to:
+        # The rounds around a join remove its obstacles, and then their entries.
         files += [each.path for each in Sources(cluster.hosts_file, cluster.directory).definitions("refused_commands")]
     return files
 

@@ -1,13 +1,17 @@
+import os
 import shutil
 lazy from pathlib import Path
 
 import pytest
 
 from scaler.assets import INVENTORIES
+from scaler.change.commit import Committer
 from scaler.inventory import reading
 from scaler.maintenance.growth import inventory
 from scaler.model.inventory import EtcdClient
+from scaler.model.plans.plan import CombinedPlan
 from tests.fakes.context import settings
+from tests.git import add_all, git
 
 TLS = EtcdClient(ca="/ca", certificate="/crt", key="/key", loopback=False, bin_dir="/bin")
 FORMS = [
@@ -47,3 +51,16 @@ def test_only_the_refusals_of_the_control_plane_are_deleted(variables: Path, oth
     inventory.delete_workarounds(reading.read(variables.parents[1]))
     assert reading.read(variables.parents[1]).settings.refused_commands == left
     assert variables.read_text().startswith(before)
+
+
+def test_the_deleted_refusals_are_committed_also_without_a_round(variables, monkeypatch):
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    directory = variables.parents[1]
+    variables.write_text(variables.read_text() + REFUSED)
+    add_all(directory)
+    git(directory, "commit", "-m", "Begin")
+    cluster = reading.read(directory)
+    committer = Committer(cluster, CombinedPlan.of([], change="add-master", cluster=cluster.name, adds_to="masters"))
+    inventory.delete_workarounds(cluster)
+    committer.commit()
+    assert git(directory, "show", "--name-only", "--format=").split() == ["group_vars/all.yml"]
