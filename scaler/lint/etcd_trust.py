@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.lint.rules import LintFinding
 
 CHECK = "trust"
-_STEPS = f"{assets.page('reference/lint.md')}#give-etcd-its-own-ca"
+_STEPS = f"{assets.page('how-to/prepare-an-upgrade.md')}#give-etcd-its-own-ca"
 _TRUE = {"", "1", "t", "true", "yes", "on"}
 
 

@@ -163,7 +163,7 @@ def error(report: Verified) -> ScalerError | None:
         text = "".join(f"\n{result.node}: {reasons(result)}" for result in report.failed)
         return PreflightError(
             f"{len(report.failed)} of {len(report.results)} nodes failed{text}",
-            hint=f"see {assets.page('reference/join-checks.md')}; repeat one check: scaler verify NODE --checks NAME",
+            hint=f"see {assets.page('reference/checks.md')}; repeat one check: scaler verify NODE --checks NAME",
         )
     if alone := [node.node for node in report.results if any(each.reason == NO_PEER for each in node.checks)]:
         return ScalerError(

@@ -4,17 +4,18 @@ import re
 from collections import Counter
 from pathlib import Path
 
-from scripts.reference import catalogs, commands, joins
+from scripts.reference import catalogs, commands, joins, results, settings
 
-REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+DOCS = Path(__file__).parents[2] / "docs"
+REFERENCE = DOCS / "reference"
 CONTRIBUTING = Path(__file__).parents[2] / "contributing"
 # A block has no other mark inside, so a lost mark never makes written text part of a block.
 _BLOCK = re.compile(r"<!-- ([^\n>]+) begin -->(?:(?!<!--).)*<!-- \1 end -->", re.DOTALL)
 
 
-def outdated(directory: Path = REFERENCE) -> dict[Path, str]:
-    """Return the new text of each page of the reference that differs from the code."""
-    return _outdated(directory, commands.blocks() | catalogs.blocks())
+def outdated(directory: Path = DOCS) -> dict[Path, str]:
+    """Return the new text of each page of the manual that differs from the code."""
+    return _outdated(directory, commands.blocks() | catalogs.blocks() | results.blocks() | settings.blocks())
 
 
 def outdated_for_contributors() -> dict[Path, str]:

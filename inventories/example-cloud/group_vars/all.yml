@@ -57,7 +57,7 @@ admin_kubeconfig: admin.kubeconfig
 # drain_surge: true
 
 # Programs on this machine that run before and after a node is drained, with JSON on their standard input, see
-# docs/reference/hooks-and-power.md. For example:
+# docs/how-to/use-power-and-hooks.md. For example:
 # [{name: alerts, command: [hooks/silence], at: [before-drain, undo-drain, after-remove], timeout: 30s}]
 # hooks: []
 

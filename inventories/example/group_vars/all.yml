@@ -108,7 +108,7 @@ api_endpoint: 192.0.2.10:6443
 # written as for kubectl. cpu, memory and resources, like {nvidia.com/gpu: 8, ephemeral-storage: 800Gi}, are the size of
 # a machine, for an autoscaler that needs it while the pool has no Node. For example:
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
-# A pool, like a host, can also have the power settings of docs/reference/hooks-and-power.md, like power: redfish.
+# A pool, like a host, can also have the power settings of docs/how-to/use-power-and-hooks.md, like power: redfish.
 # A pool's kubelet_config, containerd_config, registries, registry_mirrors and worker_files are merged over the others.
 # pools: {}
 
@@ -116,11 +116,11 @@ api_endpoint: 192.0.2.10:6443
 # pool_resources_seconds: 600
 
 # Programs on this machine that run before and after a host is added, drained or removed, with JSON on their standard
-# input, see docs/reference/hooks-and-power.md. For example:
+# input, see docs/how-to/use-power-and-hooks.md. For example:
 # [{name: cmdb, command: [hooks/cmdb, --site, fra], at: [before-add, after-remove], timeout: 30s}]
 # hooks: []
 
-# The sections of an HAProxy or nginx whose server lines follow the workers, see docs/reference/worker-backends.md.
+# The sections of an HAProxy or nginx whose server lines follow the workers, see docs/how-to/run-ingress-and-load-balancers.md.
 # For example: [{section: ingress}, {section: shop, pool: web, hosts: [edge1, edge2]}]
 # worker_backends: []
 

@@ -254,7 +254,7 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
     if unknown:
         raise InputError(
             f"there is no check {', '.join(unknown)}",
-            hint=f"one of {', '.join(sorted(known))}; see {assets.page('reference/join-checks.md')}",
+            hint=f"one of {', '.join(sorted(known))}; see {assets.page('reference/checks.md')}",
         )
 
     def named(check: Check, words: Sequence[str]) -> bool:
