@@ -147,7 +147,7 @@ format: $(BIN)/.installed
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-## make reference  write the generated blocks of docs/reference and contributing/ from the commands and the catalogs
+## make reference  write the generated blocks of docs/ and contributing/ from the commands and the catalogs
 reference: $(BIN)/.installed
 	$(BIN)/python -m scripts.reference
 

@@ -1,3 +1,3 @@
 """Grow and shrink Kubernetes clusters safely."""
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
