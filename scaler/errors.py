@@ -1,36 +1,6 @@
 """The errors of scaler, as a class tree. Each branch has one exit code.
 
-======  ===================  ==========================================================================
-code    class                meaning
-======  ===================  ==========================================================================
-0       (none)               success, or nothing to do
-1       ScalerError          an internal error, or a failure that no other code describes
-2       PartialError         some hosts succeeded, some failed; the changes on those that succeeded stay
-3       InputError           a wrong option, argument, inventory or file; nothing was changed
-4       PreflightError       a host or the cluster fails preflight; nothing was changed
-5       GuardError           the change itself is unsafe (quorum, last master); nothing was changed
-6       LockedError          another run is changing this cluster
-7       UnreachableError     a host, the API server or a mirror does not answer
-8       IntegrityError       a binary or a file does not match its digest
-9       StepError            a step failed and its changes were rolled back
-10      AbortedError         the operator declined the confirmation, or interrupted the run
-11      LabError             the lab on this machine could not be created, used or deleted
-13      CloudError           a cloud returned an error that no other code describes
-14      CredentialsError     a cloud does not accept the credentials, or they lack a permission
-15      ConflictError        the pool is being changed, or was changed since it was read; try again later
-16      QuotaError           a limit of the account, the cluster or the pool at the cloud is reached
-17      CapacityError        the cloud has insufficient capacity for this machine type and zone
-18      ThrottledError       the cloud still throttled the requests after several retries
-19      AmbiguousError       the response to a request was lost: it is unknown whether the cloud did it
-20      NotOfferedError      the cloud does not support this
-21      StillGoingError      the cloud did not finish in time and continues; a resumed run waits for it
-30      BusyError            a job did not get the cluster's lock in time, or is running already
-31      NotNowError          a job must not run now: outside its window, or it already ran at this time (clock set back)
-32      DiffersError         apply --check: the cluster differs from its inventory, or a host could not be compared
-======  ===================  ==========================================================================
-
-The command-line parser also ends with 2, for an unknown option. Scripts that have to distinguish the two read
-``--output json``.
+The manual shows the first line of the docstring of each class that has a ``kind`` of its own.
 """
 
 from __future__ import annotations
@@ -49,9 +19,10 @@ _REPEATED_NAME = re.compile(r"(?m)^([\w.-]+): (?=\1(?:: | \(\S+@))")
 
 
 class ScalerError(Exception):
-    """The base of all errors: ``message`` says what failed, where and why, ``hint`` what to do next.
+    """An internal error has occurred, or a failure that no other code describes.
 
-    ``retry_after`` are the seconds for which a server accepts no repetition of the request.
+    ``message`` says what failed, where and why, ``hint`` what to do next. ``retry_after`` are the seconds for which a
+    server accepts no repetition of the request.
     """
 
     exit_code: ClassVar[int] = 1
@@ -95,20 +66,20 @@ class FileError(ScalerError):
 
 
 class PartialError(ScalerError):
-    """Some hosts succeeded and some failed."""
+    """Some hosts failed; the changes on the hosts that succeeded stay."""
 
     exit_code = 2
     kind = "partial"
 
 
 class UnmetError(PartialError):
-    """No step has failed, but a part of the request is not done or not verified; there is nothing to roll back."""
+    """No step failed, but a part of the request is not done or not verified; nothing is rolled back."""
 
     kind = "unmet"
 
 
 class InputError(ScalerError):
-    """An option, an argument or a file is wrong; nothing was changed."""
+    """An option, an argument, the inventory or another file is wrong."""
 
     exit_code = 3
     kind = "input"
@@ -122,14 +93,14 @@ def all_mistakes(errors: Iterable[ScalerError]) -> InputError:
 
 
 class PreflightError(ScalerError):
-    """A host or the cluster fails preflight; nothing was changed."""
+    """A host or the cluster fails a check."""
 
     exit_code = 4
     kind = "preflight"
 
 
 class GuardError(ScalerError):
-    """The change itself is unsafe; nothing was changed."""
+    """The change itself is unsafe, for example for the quorum of etcd."""
 
     exit_code = 5
     kind = "guard"
@@ -142,7 +113,7 @@ class PlanChangedError(GuardError):
 
 
 class LockedError(ScalerError):
-    """Another run is changing this cluster."""
+    """Another run is changing this cluster; a run that loses the Lease stops, and rolls nothing back."""
 
     exit_code = 6
     kind = "locked"
@@ -158,28 +129,28 @@ class UnreachableError(ScalerError):
 
 
 class IntegrityError(ScalerError):
-    """A binary or a file does not match its digest."""
+    """A binary, an archive or a snapshot is damaged or has the wrong digest, or a host has the wrong fingerprint."""
 
     exit_code = 8
     kind = "integrity"
 
 
 class StepError(ScalerError):
-    """A step failed; the changes on the named hosts were rolled back, or the message says what is left."""
+    """A step failed, and no host succeeded; the message says what was not rolled back."""
 
     exit_code = 9
     kind = "step"
 
 
 class AbortedError(ScalerError):
-    """The operator declined the confirmation, or interrupted the run."""
+    """The confirmation was declined, or the run was interrupted; nothing is rolled back."""
 
     exit_code = 10
     kind = "aborted"
 
 
 class CloudError(ScalerError):
-    """A cloud returned an error; the message ends with the cloud's error code and the request ID.
+    """A cloud returned an error that no other code describes; the message has its error code and request ID.
 
     ``transient`` means that the same request may succeed soon, as after an HTTP status 5xx.
     """
@@ -198,14 +169,14 @@ class CloudError(ScalerError):
 
 
 class CredentialsError(CloudError):
-    """The cloud does not accept the credentials, or they lack a permission."""
+    """The cloud rejects the credentials, they lack a permission, or the kubeconfig's credential plugin failed."""
 
     exit_code = 14
     kind = "credentials"
 
 
 class ConflictError(CloudError):
-    """The pool is being changed, or was changed since it was read."""
+    """The pool is being changed, or was changed after the plan."""
 
     exit_code = 15
     kind = "conflict"
@@ -226,28 +197,28 @@ class CapacityError(CloudError):
 
 
 class ThrottledError(CloudError):
-    """The cloud throttles the requests; nothing was done."""
+    """The cloud still throttles a request after several attempts; that request changed nothing."""
 
     exit_code = 18
     kind = "throttled"
 
 
 class AmbiguousError(CloudError):
-    """The response to a request was lost: it is unknown whether the cloud did it."""
+    """A response was lost, and the cloud does not show the request's effect; scaler does not resend the request."""
 
     exit_code = 19
     kind = "ambiguous"
 
 
 class NotOfferedError(CloudError):
-    """The cloud does not support this."""
+    """The cloud does not support the request, or the command does not work on this kind of cluster."""
 
     exit_code = 20
     kind = "not-offered"
 
 
 class StillGoingError(CloudError):
-    """The cloud did not finish in time, and continues."""
+    """The cloud did not finish within wait_seconds, and continues; ``scaler runs resume`` waits for it again."""
 
     exit_code = 21
     kind = "still-going"
@@ -261,14 +232,14 @@ class BusyError(ScalerError):
 
 
 class NotNowError(ScalerError):
-    """A job must not run now."""
+    """A job was skipped, for example outside its window; this does not count as a failure."""
 
     exit_code = 31
     kind = "not-now"
 
 
 class DiffersError(ScalerError):
-    """The cluster differs from its inventory, or a host could not be compared."""
+    """``scaler apply --check`` found that the cluster differs from its inventory, or could not compare a host."""
 
     exit_code = 32
     kind = "differs"

@@ -77,13 +77,13 @@ _AUTH_HINT = (
 
 
 class EtcdError(ScalerError):
-    """etcd refused a request, for the reason in the message, or did not answer."""
+    """A request to etcd failed, or its response is invalid."""
 
     kind = "etcd"
 
 
 class SilentError(UnreachableError):
-    """The host answers, but its etcd member does not."""
+    """A host answers, but its etcd member does not."""
 
     kind = "etcd-silent"
 

@@ -151,7 +151,10 @@ class NewHost(NamedTuple):
 
 
 class Check(NamedTuple):
-    """A check of one host; ``of_nodes`` means that it does not apply to hosts without a kubelet."""
+    """A check of one host; ``of_nodes`` means that it does not apply to hosts without a kubelet.
+
+    The manual shows the docstring of ``inspect``.
+    """
 
     name: str
     inspect: Callable[[NewHost], Iterable[Finding]]

@@ -30,6 +30,7 @@ def directory_of(cluster: Cluster, host: Host) -> str:
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that cni_bin_dir has the CNI plugins that the network needs, unless scaler installs them."""
     settings, present = subject.cluster.settings, subject.facts.files
     plugins = cni.driver_for(settings.cni).plugins
     directory = directory_of(subject.cluster, subject.host)

@@ -63,7 +63,7 @@ def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> It
 
 
 def _check_model(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host has what the worker model needs and does not bring."""
+    """Check that the host has the packages and the host name that the worker model of an adopted cluster needs."""
     model, facts, host = subject.model, subject.facts, subject.host
     if model is None:
         return
@@ -95,7 +95,7 @@ def _check_model(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_skew(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host's version is supported by every API server that may answer it, also during an upgrade."""
+    """Check that kubernetes_version is within the version skew of each API server that reports its version."""
     wanted = subject.cluster.settings.kubernetes_version
     servers = [reach.version for reach in subject.facts.reach if reach.version]
     for message in skew.beside_apiservers("kubelet", wanted, servers):
@@ -107,8 +107,13 @@ def _check_skew(subject: NewHost) -> Iterator[Finding]:
             yield Finding.unmet("version-skew", message, fix="finish the upgrade of the masters first")
 
 
+def _check_balancer(subject: NewHost) -> Iterator[Finding]:
+    """Check that a host with a load balancer has at least HAProxy 1.8 or nginx 1.14, and Keepalived 2.0 for a VIP."""
+    return balancer_violations(subject.variables, subject.facts)
+
+
 CHECKS = [
-    Check("balancer", lambda subject: balancer_violations(subject.variables, subject.facts)),
+    Check("balancer", _check_balancer),
     Check("model", _check_model, of_nodes=True),
     Check("skew", _check_skew, of_nodes=True),
 ]

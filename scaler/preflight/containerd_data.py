@@ -87,6 +87,7 @@ def _future_settings(subject: NewHost, found: ContainerdFacts) -> dict[KeyPath, 
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that a containerd which is already in use keeps its images and containers with its new configuration."""
     found = subject.facts.containerd_in_place
     if subject.ours or found is None or not (found.has_images or found.has_containers):
         return

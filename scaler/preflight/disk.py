@@ -71,7 +71,7 @@ def _runtime_root(cluster: Cluster, variables: dict[str, Any], model: WorkerMode
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
-    """Yield the mounts with noexec, and the violations of each directory that the host will fill."""
+    """Check that the directories for binaries, pods, images and etcd are writable, have room, and can run programs."""
     node_directories = _node_directories(subject.cluster, subject.variables, subject.model)
     program_directories = _program_directories(subject.cluster, subject.host, subject.model)
     yield from _noexec(subject, node_directories, program_directories)

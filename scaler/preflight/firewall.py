@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -25,9 +24,15 @@ _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/
 
 
 def _check_firewall(subject: NewHost) -> Iterator[Finding]:
+    """Check that the active and the saved IPv4 rules of iptables accept pod traffic and the required TCP ports."""
     if subject.is_node:
         yield from _of_node(subject)
     yield from _check_ports(subject, of_ufw=False)
+
+
+def _check_ufw(subject: NewHost) -> Iterator[Finding]:
+    """Check that ufw allows the TCP ports of the API server, etcd and BGP; the ports of tunnels are not checked."""
+    return _check_ports(subject, of_ufw=True)
 
 
 def _of_node(subject: NewHost) -> Iterator[Finding]:
@@ -205,5 +210,5 @@ def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequ
 CHECKS = [
     Check("firewall", _check_firewall),
     Check("firewalld", _check_firewalld),
-    Check("ufw", partial(_check_ports, of_ufw=True)),
+    Check("ufw", _check_ufw),
 ]

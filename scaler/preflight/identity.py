@@ -17,6 +17,7 @@ _CLONE = "a cloned machine: remove /etc/machine-id, run systemd-machine-id-setup
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that the host has its address, and shares no name, address or machine ID with a Node or a new host."""
     facts, host = subject.facts, subject.host
     if not facts.machine_id:
         yield Finding.unmet("machine-id-empty", "/etc/machine-id is empty", fix="run systemd-machine-id-setup")

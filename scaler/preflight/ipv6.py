@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def _check_ipv6(subject: NewHost) -> Iterator[Finding]:
-    """Refuse a host without IPv6 if its files need the address; otherwise warn, and let the smoke tests decide."""
+    """Check that a host of a dual-stack cluster has an IPv6 address; it is refused only if its files need that."""
     host, facts, model = subject.host, subject.facts, subject.model
     dual_stack = subject.cluster.settings.dual_stack
     required = model.uses("node_ip6") if model else dual_stack and subject.gets_own_files

@@ -49,7 +49,7 @@ _OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
 
 
 def _check_kernel(subject: NewHost) -> Iterator[Finding]:
-    """Check that the kernel has what containers and Services need, and that it can be enabled."""
+    """Check that the host has the cgroups, kernel modules and sysctls that containers and Services need."""
     facts = subject.facts
     yield from _old_kernel(subject)
     lacking = CONTROLLERS[facts.cgroup] - set(facts.controllers)
@@ -180,7 +180,7 @@ def _swap_remedy(subject: NewHost) -> str:
 
 
 def _check_swap(subject: NewHost) -> Iterator[Finding]:
-    """Check that swap is off, since the kubelet refuses to start with it."""
+    """Check that swap is off, unless the kubelet has ``failSwapOn: false``."""
     if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         remedy = _swap_remedy(subject)
         yield HostFinding(
@@ -194,7 +194,7 @@ def _check_swap(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_reboot(subject: NewHost) -> Iterator[Finding]:
-    """Check that the node will still work after the next reboot of its host."""
+    """Check that the next boot does not turn swap on, turn forwarding off, or leave out a required module."""
     boot = subject.facts.boot
     if boot.swaps and not subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         yield HostFinding(

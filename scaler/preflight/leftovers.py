@@ -32,7 +32,7 @@ _OURS = {"kubelet", "kube-proxy", "kube-apiserver", "kube-controller", "kube-sch
 
 
 def _check_leftovers(subject: NewHost) -> Iterator[Finding]:
-    """Check that a new host has no files of another cluster, or of an earlier installation for this one."""
+    """Check that the host has no files of an earlier installation of Kubernetes or etcd."""
     facts = subject.facts
     if subject.ours:
         return
@@ -51,7 +51,7 @@ def _check_leftovers(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_units(subject: NewHost) -> Iterator[Finding]:
-    """Check that no mask or drop-in on the host keeps a new unit from running as it is written."""
+    """Check that no mask or drop-in of systemd keeps a new unit from running as it is written."""
     model, units = subject.model, subject.facts.units
     installed = {*(unit.name for unit in units), *((*model.files, *model.programs) if model else ())}
     packaged = model is None and subject.cluster.settings.runtime_source == "distribution"
@@ -86,7 +86,7 @@ def _check_units(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_ports(subject: NewHost) -> Iterator[Finding]:
-    """Check that the ports of the components that will run on the host are free."""
+    """Check that the TCP ports of the components that will run on the host are free."""
     proxied = (subject.cluster.settings.kube_proxy_mode or subject.existing.mode) != "none"
     master_ports = {subject.cluster.settings.api_server_port: "API server", **CONTROLLER_PORTS}
     wanted = {

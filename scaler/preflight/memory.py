@@ -17,6 +17,7 @@ _FOR_PODS = "140Mi"
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that at least 140 MiB of memory are left for pods after the kubelet's reservations."""
     memory = subject.facts.memory_bytes * ONE
     if not (subject.gets_own_files and memory):
         return

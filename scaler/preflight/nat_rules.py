@@ -37,6 +37,7 @@ class _Stale(NamedTuple):
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that no NAT rule of an earlier cluster would misdirect connections."""
     if subject.ours:
         return
     for stale in _find(subject):

@@ -34,7 +34,7 @@ _BACKPORTED = {"rhel", "openeuler", "kylin"}
 
 
 def _check_network(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
+    """Check that the host has the kernel modules, the subnet and the MTU that the pod network needs."""
     network, nodes = subject.network, subject.state.nodes
     if isinstance(network, ExpectedNetwork):
         yield from _expected_needs(subject, network.needs)
@@ -137,7 +137,7 @@ def _are(names: list[str]) -> str:
 
 
 def _check_network_manager(subject: NewHost) -> Iterator[Finding]:
-    """Check that NetworkManager leaves the interfaces of the pod network alone."""
+    """Check that NetworkManager does not manage the pod network's interfaces; only with Calico is the host refused."""
     manager, cni = subject.facts.network_manager, subject.cluster.settings.cni
     wanted = _INTERFACES.get(cni, ())
     managed = [name for name in wanted if manager and not _is_unmanaged(name, manager.unmanaged)]
@@ -152,7 +152,7 @@ def _check_network_manager(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_networkd(subject: NewHost) -> Iterator[Finding]:
-    """Warn if systemd-networkd would delete the static routes of an adopted cluster, which interrupts pods' traffic."""
+    """Warn if a restart of systemd-networkd would delete the static routes to pods in an adopted cluster."""
     if subject.facts.networkd_deletes_routes and subject.model and subject.model.uses("peer_ip"):
         write = f"printf '[Network]\\nManageForeignRoutes=no\\n' > {_NETWORKD_DIRECTORY}/90-pod-routes.conf"
         yield Finding.action(
@@ -171,7 +171,7 @@ def _is_unmanaged(name: str, devices: Sequence[str]) -> bool:
 
 
 def _check_proxy(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host can forward Services in the same mode as the existing nodes, and has what the mode needs."""
+    """Check that kube-proxy gets the same mode as on the existing nodes, and that the host supports this mode."""
     settings, existing = subject.cluster.settings, subject.existing
     mode = settings.kube_proxy_mode or existing.mode or proxy.DEFAULT_MODE
     if existing.why:

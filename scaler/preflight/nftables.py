@@ -36,7 +36,7 @@ class _Traffic(NamedTuple):
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
-    """Yield the chains that drop packets, then the tables that iptables cannot use, whose remedy may rename them."""
+    """Check that the active and the saved rules of nftables accept the cluster's traffic, and let iptables work."""
     has_iptables = "iptables" in (subject.facts.programs or ())
     needed = list(_traffic(subject))
     for source, tables in subject.facts.firewall.nftables.items():
@@ -49,6 +49,7 @@ def _check(subject: NewHost) -> Iterator[Finding]:
                 for chain in sorted(chains):
                     if not (is_of_iptables and chain.isupper()):
                         yield _dropped(source, f"{table} {chain}", traffic)
+    # These come last, since their remedy may rename a table.
     if subject.is_node:
         yield from _incompatible_tables(subject)
 

@@ -75,7 +75,7 @@ def _loopback_servers(subject: NewHost, setup: NodeSetup) -> tuple[str, list[str
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
-    """Check that no name server is a loopback address, which in a pod is the pod itself."""
+    """Check that the kubelet's resolv.conf has no loopback address, with which CoreDNS would forward to itself."""
     path, servers = _loopback_servers(subject, subject.facts.setup)
     if not servers:
         return

@@ -21,7 +21,7 @@ _NETWORK = "check routes and firewalls between the host and the API servers"
 
 
 def _check_routes(subject: NewHost) -> Iterator[Finding]:
-    """Check that no route of the host overlaps the pod network or the Service network, unless nodes have it too."""
+    """Check that the host has no route inside the pod or Service network, unless a running node has it too."""
     if subject.ours:
         return
     for text, network in overlapping(subject.facts.routes, subject.cluster.settings):
@@ -77,7 +77,7 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
 
 
 def _check_reach(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host reaches the API with the cluster's CA: at a master, and through the load balancer."""
+    """Check that the host reaches the API at a master and, if it needs that, at api_endpoint."""
     endpoint = subject.cluster.settings.api_endpoint
     is_needed = _needs_endpoint(subject)
     direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint or not is_needed]

@@ -43,6 +43,7 @@ _MAX_LISTED = 12
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Warn of programs, containerd settings, CAs and registry logins that running nodes have and the host lacks."""
     node_by_difference: dict[tuple[str, str], str] = {}
     for name, node in subject.running.items():
         for difference in _differences(subject, node):

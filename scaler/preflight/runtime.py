@@ -23,7 +23,7 @@ RUNC_PROFILE = "/etc/apparmor.d/runc"
 
 
 def _check_runtime(subject: NewHost) -> Iterator[Finding]:
-    """Check that the kubelet supports the container runtime."""
+    """Check that the host will have a container runtime that works with its kubelet, cgroups and glibc."""
     settings, model = subject.cluster.settings, subject.model
     yield from _glibc(subject)
     yield from _inputs(subject)
@@ -206,7 +206,7 @@ def _within_bounds(subject: NewHost, version: str, *, distribution: bool) -> Ite
 
 
 def _check_images(subject: NewHost) -> Iterator[Finding]:
-    """Check that containerd can pull the sandbox image and the image of the smoke tests."""
+    """Check that the registries answer and have pause_image and verify_image, if the host must pull them."""
     for pull in subject.facts.pulls:
         if pull.status == HTTPStatus.OK:
             continue

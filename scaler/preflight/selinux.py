@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.host.read.balancers.selinux import BOOLEANS
 from scaler.model.findings import Finding
-from scaler.preflight import Check
+from scaler.preflight import Check, NewHost
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -61,4 +61,9 @@ def _labelling_command(policy: Selinux, port: int) -> str:
 
 
 # The only load balancer in the facts of a new node is that of a worker.
-CHECKS = [Check("selinux", lambda subject: violations(subject.facts, subject.cluster.settings.local_api_port))]
+def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that SELinux lets a load balancer listen and connect, and lets Keepalived check it."""
+    return violations(subject.facts, subject.cluster.settings.local_api_port)
+
+
+CHECKS = [Check("selinux", _check)]

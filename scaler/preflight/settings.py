@@ -48,6 +48,7 @@ class _Own(NamedTuple):
 
 
 def _check(subject: NewHost) -> Iterator[Finding]:
+    """Check that no flag or configuration in the inventory contradicts a setting on which scaler relies."""
     host = subject.host
     variables = subject.variables
     if host.variables.get("node_name", host.name) != host.name:

@@ -97,7 +97,7 @@ def _check_fapolicyd(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_system(subject: NewHost) -> Iterator[Finding]:
-    """Check that the binaries run on the host's operating system."""
+    """Check that the host has the expected architecture, systemd, and Python 3.6 or newer."""
     facts = subject.facts
     yield from _architecture(subject)
     yield from _distribution(subject)
@@ -114,7 +114,7 @@ def _check_system(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_container(subject: NewHost) -> Iterator[Finding]:
-    """Check that a host that is a container has the variables with which pods and kube-proxy start there."""
+    """Check that a host which is a container has the variables with which pods and kube-proxy start there."""
     facts, settings = subject.facts, subject.cluster.settings
     if not facts.container or not subject.gets_own_files:
         return
@@ -146,7 +146,7 @@ def _check_container(subject: NewHost) -> Iterator[Finding]:
 
 
 def _check_clock(subject: NewHost) -> Iterator[Finding]:
-    """Check that the host's clock agrees with this machine's, since certificates and leases depend on it."""
+    """Check that the host's clock is within 2 s of this machine's, since certificates and leases depend on it."""
     offset, uncertainty = subject.clock
     certain = abs(offset) - uncertainty
     if certain > WARN_SECONDS:

@@ -39,7 +39,7 @@ class Completed(NamedTuple):
 
 
 class ProcessError(ScalerError):
-    """A program could not be started, ended with a status other than 0, or timed out."""
+    """A program on this machine could not be started, ended with a status other than 0, or timed out."""
 
     kind = "process"
 

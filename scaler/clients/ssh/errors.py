@@ -15,19 +15,19 @@ class AccessError(UnreachableError):
 
 
 class HostKeyError(AccessError):
-    """The host's key is unknown or has changed."""
+    """The SSH key of a host is unknown or has changed."""
 
     kind = "host-key"
 
 
 class LostError(UnreachableError):
-    """The host was lost, and a command may have started there: check its effect before running it again."""
+    """The connection to a host was lost; whether a command that had started there has finished is unknown."""
 
     kind = "lost"
 
 
 class LoginError(AccessError):
-    """The host answers, but does not accept the SSH key, or runs no command for the user."""
+    """A host answers, but does not accept the SSH key, or runs no command for the user."""
 
     kind = "login"
     # The jump host that has refused, if it was one.
@@ -39,7 +39,7 @@ class AlgorithmError(LoginError):
 
 
 class SudoError(AccessError):
-    """The user on the host cannot become root without a password."""
+    """The SSH user cannot become root."""
 
     kind = "sudo"
 

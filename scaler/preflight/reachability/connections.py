@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def check(subject: NewHost) -> Iterator[Finding]:
-    """Yield one finding for each server that fails only on the new host."""
+    """Check that the host reaches the registries, webhooks and other servers that running hosts of its role reach."""
     failing: dict[tuple[str, int], ComparedDestination] = {}
     # A running host whose /etc/hosts has the name shows the remedy.
     for each in sorted(filter(fails_only_here, subject.reachability.destinations), key=lambda each: not each.lines):

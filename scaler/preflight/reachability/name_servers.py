@@ -24,7 +24,7 @@ _MAX_LISTED = 3
 
 
 def check(subject: NewHost) -> Iterator[Finding]:
-    """Yield a finding unless the name servers of the host are as good as those of one running node."""
+    """Check that the host's name servers answer like those of a node that runs the cluster's DNS."""
     comparisons = subject.reachability.name_servers
     if not comparisons or any(not _failure(each) and _is_confirmed(each) for each in comparisons):
         return

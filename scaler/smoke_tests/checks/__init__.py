@@ -6,6 +6,7 @@ sufficient.
 
 A *peer* is another node that serves as the far end of network checks. A *part* is a named set of test objects on one
 node, usually a pod; see ``scaler.smoke_tests.parts``. A shell check's *side* is the pod in which its line runs.
+The manual shows the comment above each check.
 """
 
 from __future__ import annotations

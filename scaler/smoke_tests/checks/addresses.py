@@ -29,6 +29,7 @@ def _connect(addresses: Sequence[str]) -> str | Absent:
     return f'{_CHOOSE_OPTIONS}; failed=$( {" ".join(attempts)} wait); echo "${{failed%,}}"; [ -z "$failed" ]'
 
 
+# A pod opens a TCP connection to each HOST:PORT in verify_addresses, and sends no data.
 REACHES_ADDRESSES = ShellCheck("reaches-addresses", "node", lambda t: _connect(t.facts.addresses), full=False)
 
 

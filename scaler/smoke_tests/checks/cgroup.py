@@ -112,9 +112,9 @@ def _state(context: CheckContext, name: str) -> dict[str, Any]:
 
 
 CHECKS = (
-    # The kubelet and the runtime use the same cgroup driver, so that a container is inside of its pod's control group.
+    # The kubelet and the runtime use the same cgroup driver, so that a container is inside its pod's cgroup.
     ApiCheck("cgroup-driver", "cgroup", _cgroup_driver, needs=("main", "host")),
-    # A container's requests and limits appear in the files of its control group, with cgroup v1 or v2.
+    # A container's requests and limits appear in the files of its cgroup, with cgroup v1 or v2.
     ShellCheck("cgroup-limits", "node", _cgroup_limits, group="cgroup"),
     # A container that needs more CPU than its limit is throttled.
     ApiCheck("cpu-throttled", "cgroup", _cpu_throttled, needs=("main", "limits")),

@@ -49,11 +49,11 @@ def _service(target: CheckTarget) -> str | Absent:
 
 # The pod on this node has an address of each IP family, if a peer's pod has both.
 ADDRESS = ApiCheck("dual-stack-address", "dual-stack", _address, full=False)
-# A pod on an old node reaches the second address of the pod on this node.
+# A pod on a peer reaches the second address of the pod on this node.
 REACHED = ShellCheck(
     "dual-stack-reached", "peer", lambda t: _why_untestable(t) or _fetch_from(t.own), "dual-stack", full=False
 )
-# The pod on this node reaches the second address of a pod on an old node.
+# The pod on this node reaches the second address of a pod on a peer.
 REACHES = ShellCheck(
     "dual-stack-reaches", "node", lambda t: _why_untestable(t) or each_peer(t, _fetch_from), "dual-stack", full=False
 )

@@ -85,21 +85,21 @@ def full_sized(address: str, what: str) -> str:
 CHECKS = (
     # A NetworkPolicy admits the pods that it names, and no others.
     ApiCheck("network-policy", "policy", _network_policy, needs=("main", "ready", "guarded")),
-    # A packet as large as the MTU of the pod's interface reaches pods on other nodes, before the path MTU is known.
+    # A packet as large as the MTU of the pod's interface reaches pods on peers, before the path MTU is known.
     ShellCheck(
         "full-mtu",
         "ping",
         lambda t: each_peer(t, lambda peer: full_sized(peer.pod_ip, f"the pod on {peer.name} at {peer.pod_ip}")),
         first=True,
     ),
-    # A packet as large as the MTU of a pod on another node reaches the pod on this node.
+    # A packet as large as the MTU of a pod on a peer reaches the pod on this node.
     ShellCheck(
         "full-mtu-back",
         "peer-ping",
         lambda t: full_sized(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
         first=True,
     ),
-    # Other nodes' hosts reach this node's pods and its host.
+    # The hosts of peers reach the pod on this node, and port 18099 of its host.
     ShellCheck(
         "host-reached",
         "peer-host",
@@ -110,7 +110,7 @@ CHECKS = (
         ),
         needs=("host",),
     ),
-    # The host reaches other nodes' pods and hosts.
+    # This node's host reaches the pods on peers, and port 18099 of their hosts.
     ShellCheck(
         "host-reaches",
         "host",
@@ -122,28 +122,28 @@ CHECKS = (
         ),
         needs=("host",),
     ),
-    # A pod on this node reaches other nodes' hosts.
+    # A pod on this node reaches port 18099 of the peers' hosts.
     ShellCheck(
         "pod-reaches-host",
         "node",
         lambda t: each_peer(t, _fetch_from_host),
         needs=("host",),
     ),
-    # A pod on another node reaches this node's host.
+    # A pod on a peer reaches port 18099 of this node's host.
     ShellCheck(
         "pod-reaches-this-host",
         "peer",
         lambda t: _fetch_from_host(t.own) if t.peers else NO_OTHER_NODE,
         needs=("host",),
     ),
-    # A pod on an existing node reaches the pod on the new node, with full-sized packets.
+    # A pod on a peer reaches the pod on this node, with full-sized packets.
     ShellCheck(
         "reached-from-old-node",
         "peer",
         lambda t: fetch(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
         full=False,
     ),
-    # The pod on the new node reaches a pod on an existing node, with full-sized packets.
+    # The pod on this node reaches a pod on a peer, with full-sized packets.
     ShellCheck(
         "reaches-old-node",
         "node",

@@ -103,17 +103,16 @@ def _user_namespace(context: CheckContext) -> str | Absent:
 
 CHECKS = (
     # A pod is scheduled, gets its sandbox, an address and its volumes, starts, becomes Ready, and is deleted in time.
-    # This check runs last, since it deletes the pod that the other checks use.
     ApiCheck("pod-life", "pod", _pod_life, last=True),
     # A volume that is claimed from the default StorageClass is created, attached, mounted and written to.
     ApiCheck("volume-claim", "pod", _volume_claim, needs=("main", "claimed")),
     # Volumes have the right content: emptyDir, ConfigMap, Secret, a projected token and the downward API.
     ShellCheck("volumes", "node", _volumes, group="pod"),
-    # A command can be run in a pod on the new node.
+    # kubectl exec works in a pod on this node.
     ShellCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
-    # The log of a pod on the node can be read through the API.
+    # kubectl logs returns the log of a pod on this node.
     ApiCheck("logs-answer", "access", _logs_answer, full=False),
-    # A port of a pod on the node answers through port-forward.
+    # kubectl port-forward reaches a pod on this node.
     ApiCheck("port-forward", "access", _port_forward),
     # A pod has its own PID, network, mount, UTS and IPC namespaces, and its own host name.
     ApiCheck("pod-namespaces", "namespaces", _pod_namespaces, needs=("main", "host")),

@@ -74,10 +74,9 @@ def _probe_startup(context: CheckContext) -> str:
 
 
 CHECKS = (
-    # A container whose liveness probe fails is restarted: by exec, tcpSocket and httpGet.
+    # A container is restarted when its exec, tcpSocket or httpGet liveness probe fails.
     ApiCheck("probe-liveness", "probes", _probe_liveness, needs=("main", "probed")),
-    # A pod whose readiness probe fails is removed from its Service's endpoints, and added again when the probe
-    # succeeds: by exec, tcpSocket and httpGet.
+    # The endpoints of a Service follow exec, tcpSocket and httpGet readiness probes that fail and then succeed.
     ApiCheck("probe-readiness", "probes", _probe_readiness, needs=("main", "ready")),
     # A startup probe delays the liveness probe until it succeeds; if it never does, the container is killed.
     ApiCheck("probe-startup", "probes", _probe_startup, needs=("main", "probed")),

@@ -126,10 +126,10 @@ CHECKS = (
         group="services",
         needs=("elsewhere",),
     ),
-    # A headless Service lists this node's pod by its own address.
+    # A headless Service lists the pod on this node as an endpoint.
     ApiCheck("headless", "services", _headless, needs=("main", "headless")),
     LOAD_BALANCER,
-    # A NodePort on other nodes forwards to the pod on this node.
+    # A NodePort on a peer forwards to the pod on this node.
     ShellCheck(
         "node-port",
         "node",
@@ -144,7 +144,7 @@ CHECKS = (
         group="services",
         needs=("port",),
     ),
-    # A NodePort on this node forwards to pods on other nodes.
+    # A NodePort on this node forwards to a pod on a peer.
     ShellCheck(
         "node-port-here",
         "peer",
@@ -159,7 +159,7 @@ CHECKS = (
         group="services",
         needs=("port",),
     ),
-    # A Service's ClusterIP answers from the new node.
+    # A Service's ClusterIP answers a pod on this node.
     ShellCheck(
         "service-answers",
         "node",
@@ -182,7 +182,7 @@ CHECKS = (
         lambda t: fetch(t.own.service_ip, f"the Service at {t.own.service_ip}, whose pod is on the same node,"),
         group="services",
     ),
-    # A pod on another node reaches the pod on this node through a Service's ClusterIP.
+    # A pod on a peer reaches the pod on this node through a Service's ClusterIP.
     ShellCheck(
         "service-reaches-node",
         "peer",
@@ -195,7 +195,7 @@ CHECKS = (
     ),
     # A pod reaches itself through its Service. On a bridge, this requires hairpin mode.
     ShellCheck("service-hairpin", "node", _hairpin, group="services"),
-    # A Service with session affinity sends all requests of a client to the same pod. The client is none of its pods.
+    # A Service with session affinity sends all requests of a client to the same pod.
     ShellCheck("session-affinity", "ready", _session_affinity, group="services", needs=("affine",)),
     # The name of a headless Service resolves to the addresses of its pods.
     ShellCheck(
@@ -205,7 +205,7 @@ CHECKS = (
         group="dns",
         needs=("headless",),
     ),
-    # Names outside of the cluster resolve, if the operator gave any.
+    # The names that are given with --outside resolve.
     ShellCheck(
         "dns-outside",
         "node",

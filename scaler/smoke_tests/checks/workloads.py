@@ -80,7 +80,7 @@ def _statefulset_orders(context: CheckContext) -> str:
 
 
 CHECKS = (
-    # A Deployment on the node is updated to a new version: the new pod is Ready before the old one is deleted.
+    # A Deployment on this node completes a rolling update.
     ApiCheck("deployment-rolls", "workloads", _deployment_rolls, needs=("main", "rolled")),
     # A StatefulSet's pods are created in order, and a deleted pod is created again with the same name.
     ApiCheck("statefulset-orders", "workloads", _statefulset_orders, needs=("main", "ordered")),
