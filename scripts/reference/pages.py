@@ -25,7 +25,9 @@ def outdated_for_contributors() -> dict[Path, str]:
 
 def _outdated(directory: Path, blocks: dict[str, str]) -> dict[Path, str]:
     """Return the pages in ``directory`` that ``blocks`` change; exits unless each block is marked exactly once."""
-    pages = {path: path.read_text(encoding="utf-8") for path in sorted(directory.rglob("*.md"))}
+    # make bench writes the blocks of its page.
+    paths = sorted(path for path in directory.rglob("*.md") if path.name != "benchmarks.md")
+    pages = {path: path.read_text(encoding="utf-8") for path in paths}
     marked = Counter(name for text in pages.values() for name in _BLOCK.findall(text))
     expected = Counter(blocks.keys())
     fixes = [f"add <!-- {name} begin --><!-- {name} end -->" for name in expected - marked]
