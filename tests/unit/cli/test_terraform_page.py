@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.skipif(not shutil.which("jq"), reason="the page needs jq")
 
-PAGE = Path(__file__).parents[3] / "docs" / "how-to" / "use-terraform.md"
+ROOT = Path(__file__).parents[3]
+PAGE = ROOT / "docs" / "how-to" / "use-terraform.md"
 # tofu prints what OpenTofu 1.11.5 printed for the page's outputs. scaler passes its arguments to the test.
 PROGRAMS = """
 tofu() {
@@ -82,7 +83,8 @@ class ClusterFromFiles(WholeCluster):
 @pytest.mark.parametrize("is_reviewed", [False, True])
 def test_machines_join_and_leave(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_reviewed: bool) -> None:
     directory = tmp_path / "inventories" / "prod"
-    directory.mkdir(parents=True)
+    # Without the cluster's variables, this would be another tool's inventory, in which scaler ignores ``pool``.
+    shutil.copytree(ROOT / "inventories" / "example" / "group_vars", directory / "group_vars")
     cluster = ClusterFromFiles(directory, masters=1, standby=("w4", "w5"))
     opened(cluster, monkeypatch, tmp_path)
     monkeypatch.chdir(tmp_path)
