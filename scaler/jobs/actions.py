@@ -1,9 +1,12 @@
-"""The actions of jobs. Each is one command of scaler, with the same options as on the command line."""
+"""The actions of jobs. Each is one command of scaler, and its keys are named like the command's options.
+
+The manual explains a key with the help of its option, unless the key has a docstring.
+"""
 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self, get_args
 
 from pydantic import BeforeValidator, Field, create_model, model_validator
 
@@ -34,6 +37,12 @@ def _number_or_share(given: object) -> str:
     return str(given)
 
 
+def _with_commas(given: object) -> object:
+    return ",".join(map(str, given)) if isinstance(given, list) else given
+
+
+Autoscaler = Literal["keep", "pin", "disable"]
+CheckNames = Annotated[str, BeforeValidator(_with_commas)]
 Count = Annotated[int, BeforeValidator(_count)]
 Size = Annotated[int | str, BeforeValidator(_size)]
 """A number of nodes; or as text with a sign, that many more or fewer."""
@@ -81,10 +90,11 @@ class _ChangingAction(BaseAction):
 
 def _drain_keys(*, only_for_removals: bool) -> type[WrittenValue]:
     """Return a model with a key for each option that all drains have, or that only those of removals have."""
+    duration = (Seconds | None, Field(default=None, ge=1))
     keys: dict[str, Any] = {}
     for option in OPTIONS:
         if option.offered.is_only_for_removals == only_for_removals:
-            keys[option.name] = (Seconds | None, None) if option.is_duration else (bool, option.default)
+            keys[option.name] = duration if option.is_duration else (bool, option.default)
     return create_model("DrainKeys", __base__=WrittenValue, **keys)
 
 
@@ -118,11 +128,7 @@ class DrainingAction(_DrainKeys, _ChangingAction):
 
 
 class Scale(_RemovalKeys, DrainingAction):
-    """Scale all workers of a self-managed cluster, or any pool: to a number, by a number, or into a range.
-
-    ``partial`` is only for self-managed clusters. ``min``, ``max``, ``autoscaler``, ``rollback`` and ``verify`` are
-    only for managed ones.
-    """
+    """Scale all workers of a self-managed cluster, or any pool: to a number, by a number, or into a range."""
 
     do: Literal["scale"]
     workers: Size | None = None
@@ -135,7 +141,8 @@ class Scale(_RemovalKeys, DrainingAction):
     max_unavailable: int | None = Field(default=None, ge=1)
     verify: bool = False
     partial: bool = False
-    autoscaler: Literal["keep", "pin", "disable"] | None = None
+    partial_shrink: bool = True
+    autoscaler: Autoscaler | None = None
     rollback: bool = False
     allow_untested: bool = False
 
@@ -193,6 +200,8 @@ class Scale(_RemovalKeys, DrainingAction):
         allowed = self.allowed_sizes
         if self.limits.is_set and (allowed is None or self.rollback or self.autoscaler in {"pin", "disable"}):
             raise ValueError("min and max cannot be combined with a relative size, rollback, pin or disable")
+        if self.partial and not self.partial_shrink:
+            raise ValueError("partial includes partial_shrink: delete one of the two keys")
         if allowed and allowed.is_empty:
             raise ValueError(f"no size is at least {allowed.least} and at most {allowed.most}")
         return self
@@ -203,6 +212,7 @@ class AddNode(_ChangingAction):
 
     do: Literal["add-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
+    """A list of names in the inventory."""
     keep_going: bool = False
     allow_untested: bool = False
 
@@ -212,6 +222,19 @@ class RemoveNode(_RemovalKeys, DrainingAction):
 
     do: Literal["remove-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
+    max_unavailable: int | None = Field(default=None, ge=1)
+    keep_binaries: bool = False
+    keep_instances: bool = False
+    """ACK, TKE: keep the instances running. By default, only those that were added as existing servers are kept."""
+    terminate_instances: bool = False
+    """ACK, TKE: also terminate the instances that were added as existing servers."""
+    autoscaler: Autoscaler | None = None
+
+    @model_validator(mode="after")
+    def _keeps_or_terminates(self) -> RemoveNode:
+        if self.keep_instances and self.terminate_instances:
+            raise ValueError("keep_instances cannot be combined with terminate_instances")
+        return self
 
 
 class Reboot(DrainingAction):
@@ -276,15 +299,22 @@ class Apply(DrainingAction):
 
 
 class VerifyNodes(BaseAction):
-    """Run smoke tests on the named nodes, or on all."""
+    """Test that the named nodes, or all workers, run workloads."""
 
     do: Literal["verify"]
     hosts: tuple[NodeName, ...] = ()
+    checks: CheckNames = ""
+    skip: CheckNames = ""
+    peer: tuple[NodeName, ...] = ()
+    """A list of the nodes to test the network with."""
+    outside: tuple[str, ...] = ()
+    """A list of names outside of the cluster that pods can resolve."""
     with_load_balancer: bool = False
+    timeout: Seconds | None = Field(default=None, ge=30)
 
 
 class ShowStatus(BaseAction):
-    """Report the status of the cluster."""
+    """Report the status of the cluster, and fail if it has a problem."""
 
     do: Literal["status"]
 
@@ -294,6 +324,7 @@ class SaveSnapshot(BaseAction):
 
     do: Literal["snapshot"]
     keep: int = Field(default=7, ge=1)
+    """The number of this job's snapshots to keep."""
     directory: AbsolutePath | None = None
 
 
@@ -314,13 +345,16 @@ class Defrag(BaseAction):
 
 
 class Certs(BaseAction):
-    """Fail if a certificate expires within ``warn_days``; before that, ``renew`` those within ``renew_days``."""
+    """Fail if a certificate expires soon, or if the certificates of a host cannot be read or renewed."""
 
     do: Literal["certs"]
     warn_days: int = Field(default=30, ge=1)
+    """The job fails if a certificate expires within this number of days."""
     renew: bool = False
+    """First run ``scaler certs renew`` and ``scaler certs approve``. This renews no CA, and restarts components."""
     # Certificates are valid for a year, so a longer time would renew them at almost every run.
     renew_days: int = Field(default=90, ge=1, le=300)
+    """With ``renew``, renew the certificates that expire within this number of days."""
 
     @property
     def makes_run(self) -> bool:
@@ -343,3 +377,7 @@ Action = Annotated[
     Scale | AddNode | RemoveNode | Reboot | Repair | Apply | VerifyNodes | ShowStatus | SaveSnapshot | Defrag | Certs,
     Field(discriminator="do"),
 ]
+# The model of each action, by its value of ``do``.
+ACTIONS: dict[str, type[BaseAction]] = {
+    get_args(model.model_fields["do"].annotation)[0]: model for model in get_args(get_args(Action)[0])
+}

@@ -85,9 +85,7 @@ def _arguments(action: Action) -> tuple[str, ...]:
                 *_untested_option(action),
                 *_drain_options(action),
             )
-        case RemoveNode():
-            return ("remove-node", *action.hosts, *_drain_options(action))
-        case AddNode() | Reboot() | Repair() | Apply() | VerifyNodes():
+        case AddNode() | RemoveNode() | Reboot() | Repair() | Apply() | VerifyNodes():
             return (action.do, *action.named_hosts, *_named_options(action))
         case SaveSnapshot():
             place = ("--directory", str(action.directory)) if action.directory else ()
@@ -101,7 +99,8 @@ def _arguments(action: Action) -> tuple[str, ...]:
 def _named_options(action: BaseAction, keys: set[str] | None = None) -> Iterator[str]:
     """Yield an option with the key's name for each key that is set; by default for all keys of the action."""
     for key, value in action.model_dump(include=keys, exclude={"do", "hosts"}, exclude_defaults=True).items():
-        yield argument(key, value)
+        for each in value if isinstance(value, tuple) else [value]:
+            yield argument(key, each)
 
 
 def _untested_option(action: Action | None) -> tuple[str, ...]:
@@ -115,7 +114,8 @@ def _size_options(action: Scale) -> Iterator[str]:
 
 
 def _scale_options(action: Scale) -> Iterator[str]:
-    yield "--partial" if action.partial else "--partial-shrink"
+    if action.partial_shrink:
+        yield "--partial" if action.partial else "--partial-shrink"
     if action.autoscaler:
         yield from ("--autoscaler", action.autoscaler)
     yield from _named_options(action, {"verify", "rollback"})

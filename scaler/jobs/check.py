@@ -105,8 +105,6 @@ def _schedule_problems(named: NamedJob, now: datetime) -> Iterator[str]:
 
 def _limit_problems(job: Job) -> Iterator[str]:
     action, guards = job.action, job.guards
-    if getattr(action, "timeout", None) == 0:
-        yield "timeout is 0s, which the command refuses"
     if guards.no_alert and not guards.alert_timeout:
         yield "alert_timeout is 0s, so no_alert always times out"
     hosts = action.named_hosts

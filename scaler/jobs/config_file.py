@@ -8,7 +8,7 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pydantic import BaseModel, ValidationError
+from pydantic import ValidationError
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.nodes import ScalarNode
@@ -23,9 +23,10 @@ from scaler.model.base import message_of
 from scaler.model.clouds import BINARY
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Collection
     from pathlib import Path
 
+    from pydantic import BaseModel
     from pydantic_core import ErrorDetails
 
 FILE = "jobs.yaml"
@@ -44,6 +45,21 @@ _EMPTY: dict[str, dict[str, object]] = {
 _PLACEHOLDER_JOB = {"schedule": "@daily", "action": {"do": "status"}}
 # The values of these keys are commands, which may have secrets.
 _COMMANDS = {"run", "no_alert", "action", "guards"}
+# The places at which a misplaced key may belong.
+_PLACES: dict[str, type[BaseModel]] = {
+    "the whole file": Jobs,
+    "a job": model.Job,
+    "window": model.Window,
+    "guards": model.Guards,
+    "on_failure": model.OnFailure,
+    **{f"the action {do}": action for do, action in actions.ACTIONS.items()},
+}
+_OF_TARGETS: dict[str, type[BaseModel]] = {
+    "(webhook)": targets.Webhook,
+    "(mail)": targets.Mail,
+    "url": targets.Secret,
+    "secret": targets.Secret,
+}
 _REPLACED_KEYS = {
     "delete_emptydir_data": "use allow_emptydir_loss to accept the loss of emptyDirs, "
     "or allow_volume_loss to accept that of all data on the nodes",
@@ -235,25 +251,28 @@ def _with_part(path: str, part: int | str) -> str:
 
 
 def _suggestion(errors: list[ErrorDetails]) -> str:
-    """Return a hint with the known key or action that is closest to an unknown one."""
+    """Return a hint with the known key or action that is closest to an unknown one, or with the place of a key."""
     for error in errors:
         if error["type"] == "extra_forbidden" and error["loc"][-1] not in _REPLACED_KEYS:
-            wrong, known = str(error["loc"][-1]), sorted(_keys())
+            wrong, known = str(error["loc"][-1]), _model_at(error["loc"][:-1]).model_fields.keys()
         elif error["type"] == "union_tag_invalid":
-            wrong, known = (
-                str(error["ctx"]["tag"]),
-                [one.strip("' ") for one in error["ctx"]["expected_tags"].split(",")],
-            )
+            wrong, known = str(error["ctx"]["tag"]), actions.ACTIONS.keys()
         else:
             continue
-        near = difflib.get_close_matches(wrong, known, n=1)
-        if near:
+        if near := difflib.get_close_matches(wrong, known, n=1):
             return f"did you mean {near[0]}?"
+        if places := [place for place, keys in _PLACES.items() if wrong in keys.model_fields]:
+            return f"{wrong} is a key of {' and of '.join(places)}"
     return f"{assets.page('reference/jobs.md')} explains every key"
 
 
-def _keys() -> Iterator[str]:
-    for module in (model, actions, targets):
-        for value in vars(module).values():
-            if isinstance(value, type) and issubclass(value, BaseModel) and value is not model.NamedJob:
-                yield from value.model_fields
+def _model_at(location: tuple[int | str, ...]) -> type[BaseModel]:
+    """Return the model of the mapping at pydantic's ``location``."""
+    match location:
+        case ():
+            return Jobs
+        case ("jobs", _):
+            return model.Job
+        case (*_, "action", do):
+            return actions.ACTIONS[str(do)]
+    return (_PLACES | _OF_TARGETS)[str(location[-1])]

@@ -77,51 +77,74 @@ class Totals(Value):
 
 
 class JobRecord(AliasedValue):
-    """One run of a job; ``result`` is interrupted if its process ended before the run did.
-
-    ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
-    and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``findings`` are
-    those of the commands, and ``later`` has the text of each on which someone must act. With ``only_findings``, the job
-    has failed for no other reason than unmet findings. ``reports`` are the paths of the HTML reports of its runs.
-    ``failed_joins`` are the hosts that failed to join and were rolled back, even if others took their place.
-    ``closed`` are the unfinished runs that its size has replaced. ``test`` marks the message of ``scaler job notify``.
-    ``configured`` are the hosts that got new settings. ``differs`` are the hosts that differ from the inventory, or
-    None if the job has not checked that.
-    """
+    """One run of a job; the manual has each field's docstring."""
 
     record: Literal["scaler/job/v1"] = "scaler/job/v1"
+    """The version of this format."""
     id: str
+    """The name of the record."""
     job: str
+    """The name of the job."""
     cluster: str
+    """The name of the cluster."""
     action: str
+    """The arguments of the action's command."""
     began: datetime
+    """When the job began."""
     ended: datetime | None = None
+    """When the job ended. The output of ``scaler job`` also has its duration in ``seconds``."""
     result: Result = "running"
+    """A guard gives ``refused``, a signal ``aborted``, and a process that was killed ``interrupted``."""
     exit_code: int = 0
+    """The exit code of the job."""
     message: str = ""
+    """Why the job did not succeed."""
     hint: str = ""
+    """The next step after a failure."""
     changed: bool = False
+    """Whether the job changed the cluster."""
     added: tuple[str, ...] = ()
+    """The nodes that joined."""
     removed: tuple[str, ...] = ()
+    """The nodes that left."""
     resumed: str = ""
+    """The run that the job last resumed."""
     rolled_back: str = ""
+    """The run that the job last rolled back."""
     findings: tuple[Finding, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The findings of the job's commands."""
     only_findings: bool = Field(default=False, exclude_if=lambda value: not value)
+    """Whether the job failed only because of findings, although no step did."""
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The text of each finding on which someone must act."""
     reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The paths of the HTML reports of its runs."""
     rebooted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The hosts that were rebooted."""
     configured: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The hosts that got new settings."""
     differs: tuple[str, ...] | None = Field(default=None, exclude_if=lambda value: value is None)
+    """After ``apply`` with ``check``, the hosts that differ from the inventory."""
     failed_joins: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The hosts that failed to join and were rolled back, even if others took their place."""
     closed: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    """The unfinished runs that the job's size has replaced."""
     test: bool = Field(default=False, exclude_if=lambda value: not value)
+    """True in the message of ``scaler job notify``."""
     scheduled: bool = False
+    """Whether a timer started the job."""
     pid: int = 0
+    """The ID of the job's process."""
     ran: tuple[CommandRecord, ...] = ()
+    """The commands that the job ran, in order."""
     health: Health | None = None
+    """The health of the cluster afterwards."""
     last_success: datetime | None = None
+    """When the job last succeeded."""
     totals: Totals = Totals()
+    """Counts over all runs of the job, including this one."""
     notified: dict[str, str] = Field(default={}, validation_alias="told", serialization_alias="told")
+    """Each notified target, with the error if the notification failed."""
 
     @field_serializer("findings")
     def _store_as_in_envelopes(self, findings: tuple[Finding, ...]) -> list[dict[str, str | bool]]:

@@ -12,11 +12,11 @@ if TYPE_CHECKING:
 
     from scaler.jobs.history import Health, JobRecord
 
-_ABOUT = {
+ABOUT = {
     "scaler_job_last_success_timestamp_seconds": "gauge: When the job last succeeded, in Unix time.",
     "scaler_job_last_run_timestamp_seconds": "gauge: When the job last began, in Unix time.",
     "scaler_job_last_duration_seconds": "gauge: How long its last run took.",
-    "scaler_job_last_result": "gauge: 1 for the result of its last run, 0 for all others.",
+    "scaler_job_last_result": "gauge: By the label result: 1 for that of its last run, 0 for all others.",
     "scaler_job_last_exit_code": "gauge: The exit code of its last run.",
     "scaler_job_runs_total": "counter: How often it ran.",
     "scaler_job_changes_total": "counter: How many nodes it has added and removed.",
@@ -31,7 +31,7 @@ _ABOUT = {
     "scaler_cluster_etcd_voters": "gauge: Voting members of etcd.",
     "scaler_cluster_etcd_voters_healthy": "gauge: Healthy voting members of etcd.",
     "scaler_cluster_problems": "gauge: Problems in scaler status, without warnings.",
-    "scaler_cluster_certificate_days_left": "gauge: Days until a certificate expires.",
+    "scaler_cluster_certificate_days_left": "gauge: Days until expiry, by the labels host and certificate.",
 }
 
 Sample = tuple[str, dict[str, str], float]
@@ -39,7 +39,7 @@ Sample = tuple[str, dict[str, str], float]
 
 def text(cluster: str, last: Mapping[str, JobRecord]) -> str:
     """Return the metrics of the last record of each job, and of the cluster from the newest of them."""
-    metrics = Metrics(_ABOUT)
+    metrics = Metrics(ABOUT)
     for name, record in sorted(last.items()):
         # Prometheus renames ``job`` to ``exported_job``, unless its scrape has honor_labels.
         for sample in _of_job(record, {"cluster": cluster, "job": name, "name": name}):

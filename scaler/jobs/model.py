@@ -1,4 +1,4 @@
-"""Scheduled jobs, as defined by ``jobs.yaml`` in the directory of an inventory."""
+"""Scheduled jobs, as defined by ``jobs.yaml`` in the directory of an inventory; the manual has each key's docstring."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, model_validator
 
-from scaler.jobs.actions import Action, AddNode, Apply, Certs, Defrag, Reboot, Repair, SaveSnapshot, Scale
+from scaler.jobs.actions import Action, AddNode, Apply, Certs, Defrag, Reboot, RemoveNode, Repair, SaveSnapshot, Scale
 from scaler.jobs.dates import Dates
 from scaler.jobs.paths import AbsolutePath
 from scaler.jobs.schedule.time_zones import zones
@@ -27,6 +27,7 @@ _SECONDS_OF_A_DAY = 86400
 _TIME_OF_DAY = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
 # Control characters, halves of characters, and ends of lines and paragraphs.
 _NO_TEXT = {"Cc", "Cs", "Zl", "Zp"}
+_ONLY_MANAGED = {"min", "max", "autoscaler", "rollback", "verify", "keep_instances", "terminate_instances"}
 
 
 def _zone(text: str) -> str:
@@ -79,11 +80,14 @@ Line = Annotated[str, AfterValidator(_one_line)]
 
 
 class Window(Value):
-    """When a job may begin, in the job's time zone; ``days`` are those on which the window opens."""
+    """When a job may begin, in the job's time zone."""
 
     not_before: TimeOfDay = time(0, 0)
+    """The job may start at or after this time."""
     not_after: TimeOfDay | None = None
+    """The job must start before this time, by default midnight. An earlier time than ``not_before`` is the next day."""
     days: Annotated[tuple[Day, ...], BeforeValidator(_days)] = DAYS
+    """The days on which the window opens, like ``[Mon, Tue]`` or ``Mon..Fri``."""
 
     @model_validator(mode="after")
     def _must_open(self) -> Window:
@@ -95,46 +99,68 @@ class Window(Value):
 
 
 class Guards(WrittenValue):
-    """The conditions for a job to change anything. ``no_alert`` is a command that exits with 0 if no alert fires."""
+    """The conditions for a job to change anything."""
 
     max_change: int | None = Field(default=None, ge=1)
+    """The maximum number of nodes that the job may add, remove or reboot."""
     min_ready: int | None = Field(default=None, ge=0)
+    """The number of nodes that must stay Ready. It counts the whole cluster, so one pool can still go to zero."""
     no_unfinished: bool = True
+    """Refuse a change that is blocked by an unfinished run of another job or of a person."""
     no_alert: tuple[str, ...] = ()
+    """A command with its arguments, as a list. The job is refused unless the command exits with 0."""
     alert_timeout: Seconds = 30
+    """The job is also refused if the command of ``no_alert`` takes longer than this."""
 
 
 class OnFailure(WrittenValue):
-    """What follows a failed action: ``retry`` more attempts, each ``after`` seconds later, and finally ``then``."""
+    """What follows a failed action."""
 
     retry: int = Field(default=0, ge=0, le=20)
+    """The number of retries. Wrong input and interruptions are not retried."""
     after: Seconds = 600
+    """The time between tries. A retry starts only if the window, the guards and ``limit`` allow it."""
     then: Literal["leave", "roll-back"] = "leave"
+    """``leave`` keeps an unfinished run for the job's next run. ``roll-back`` undoes it on a self-managed cluster."""
 
 
 class Job(WrittenValue):
-    """One job.
-
-    ``limit`` is for the whole run, with its retries. A retry that would begin after it is left out.
-    """
+    """One job."""
 
     schedule: Line
+    """When the job is due."""
     action: Action
+    """What the job does."""
     description: Line = ""
+    """One line of text."""
     time_zone: Zone | None = None
+    """Replaces the file's time zone for this job."""
     random_delay: Seconds = 0
+    """The maximum random delay of the timer."""
     missed: Literal["catch-up", "skip"] = "catch-up"
+    """If the machine was off, ``catch-up`` runs the job after the boot, and ``skip`` waits for the next time."""
     window: Window | None = None
+    """The hours and days in which the job may start."""
     skip_dates: Dates = ()
+    """Dates on which the job is skipped, like ``[2027-08-02..2027-08-13]``, or ``[05-01]`` for every year."""
     guards: Guards = Guards()
+    """Conditions that must hold before the job changes anything."""
     on_failure: OnFailure = OnFailure()
+    """Whether to retry or roll back."""
     wait_lock: Seconds = 600
+    """How long to wait while another command changes the cluster."""
     limit: Seconds = 7200
+    """The maximum duration of the job, with its retries. The command then stops after its current step."""
     keep: int = Field(default=100, ge=1)
+    """The number of the job's records to keep."""
     report: bool = False
+    """Keep the HTML report of each run with the record."""
     enabled: bool = True
+    """A disabled job gets no timer, and an installed timer skips it. You can still run it by hand."""
     commit: bool = False
+    """Commit the change of the inventory with git."""
     notify: tuple[Target, ...] | None = None
+    """Replaces the file's targets for this job."""
 
     @property
     def keeps_trying(self) -> bool:
@@ -178,16 +204,18 @@ class NamedJob(Value):
 
 
 class Jobs(Value):
-    """The whole file.
-
-    ``cluster`` protects against copied files: with another cluster's inventory, the file is refused.
-    """
+    """The whole file."""
 
     cluster: str | None = None
+    """If it is set, scaler refuses the file in the inventory of another cluster."""
     time_zone: Zone = "UTC"
+    """The time zone of schedules and windows, like ``Europe/Berlin``."""
     metrics: AbsolutePath | None = None
+    """The directory of node_exporter's textfile collector. Without it, no metrics are written."""
     notify: tuple[Target, ...] = ()
+    """The webhooks and mail addresses to notify."""
     jobs: dict[str, Job] = Field(default={})
+    """The jobs by name. A name has at most 48 lower-case letters, digits and hyphens."""
 
     @model_validator(mode="after")
     def _must_have_valid_names(self) -> Jobs:
@@ -228,13 +256,13 @@ def why_unsupported(action: Action, kind: str, *, rolls_back: bool) -> str:
             why = f"scale without a pool is for self-managed clusters, and {cluster}; add pool"
         case Scale(partial=True):
             why = f"partial applies to hosts on standby, and {cluster}; leave it out"
+        case RemoveNode(keep_binaries=True):
+            why = f"keep_binaries is for self-managed clusters, and {cluster}; leave it out"
         case _ if rolls_back:
             why = f"on_failure: roll-back is for self-managed clusters, and {cluster}; scale has rollback: true"
     return why
 
 
 def _why_only_managed(action: Action) -> str:
-    if not isinstance(action, Scale):
-        return ""
-    keys = action.model_dump(include={"min", "max", "autoscaler", "rollback", "verify"}, exclude_defaults=True)
+    keys = action.model_dump(include=_ONLY_MANAGED, exclude_defaults=True)
     return f"{' and '.join(keys)}: for pools of managed clusters, and the cluster is of kind binary" if keys else ""

@@ -60,15 +60,16 @@ Mails = Annotated[tuple[Annotated[str, AfterValidator(_address)], ...], Field(mi
 
 
 class Webhook(Value):
-    """A webhook.
-
-    Its address is a secret too, since anyone who knows it can post. Requests are signed with ``secret``.
-    """
+    """A webhook."""
 
     webhook: Literal["generic", "slack", "dingtalk", "wecom", "feishu"]
+    """The format of the message."""
     url: SecretReference
+    """Where the webhook's address is stored. It is a secret, since anyone who knows it can post."""
     secret: SecretReference | None = None
+    """Where the secret for signatures is stored, for ``dingtalk``, ``feishu`` and ``generic``."""
     when: tuple[When, ...] = ("failure",)
+    """The events to notify about: ``failure``, ``change`` or ``always``."""
 
     @model_validator(mode="after")
     def _must_support_signatures(self) -> Webhook:
@@ -91,9 +92,13 @@ class Mail(Value):
     """Mail by this machine's own sendmail."""
 
     mail: Mails
+    """A list of recipients."""
     sender: Annotated[str, AfterValidator(_address)] | None = None
+    """The From address."""
     sendmail: UnitPath = Path("/usr/sbin/sendmail")
+    """The program that sends the mail."""
     when: tuple[When, ...] = ("failure",)
+    """The events to notify about: ``failure``, ``change`` or ``always``."""
 
     @property
     def display_name(self) -> str:

@@ -69,6 +69,8 @@ def _needs(action: Action) -> Iterator[str]:
         yield "status"
     if isinstance(action, VerifyNodes) or (isinstance(action, Scale) and action.verify):
         yield "verify"
+    if isinstance(action, Scale | RemoveNode) and action.autoscaler in {"pin", "disable"}:
+        yield "set-autoscaling"
     removes = isinstance(action, RemoveNode)
     if isinstance(action, Scale):
         allowed = action.allowed_sizes
@@ -77,7 +79,7 @@ def _needs(action: Action) -> Iterator[str]:
         removes |= action.verify and action.rollback
         if action.change > 0 or (allowed and allowed.least):
             yield "set-size"
-        if action.limits.is_set or action.autoscaler in {"pin", "disable"}:
+        if action.limits.is_set:
             yield "set-autoscaling"
     if removes:
         yield from ("drain", "remove-instances")

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 import typer
@@ -8,15 +8,32 @@ from pydantic import TypeAdapter
 
 from scaler.cli.main import app
 from scaler.jobs import argv as job_argv
-from scaler.jobs.actions import Action, Apply, DrainingAction, Reboot, RemoveNode, Repair, Scale
-from scaler.model.drain import OPTIONS
+from scaler.jobs.actions import ACTIONS as MODELS
+from scaler.jobs.actions import Action
+from scaler.model.drain import flag
 from tests.unit.cli.command_tree import COMMANDS
 
 ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     "workers": ({"do": "scale", "workers": 4}, "scale --workers 4 --partial-shrink --cluster prod --yes --output json"),
     "none": (
-        {"do": "scale", "workers": 0, "timeout": "0s"},
-        "scale --workers 0 --partial-shrink --timeout 0s --cluster prod --yes --output json",
+        {"do": "scale", "workers": 0, "timeout": "1s"},
+        "scale --workers 0 --partial-shrink --timeout 1s --cluster prod --yes --output json",
+    ),
+    "all or nothing": (
+        {"do": "scale", "workers": 1, "partial_shrink": False},
+        "scale --workers 1 --cluster prod --yes --output json",
+    ),
+    "remove several": (
+        {"do": "remove-node", "hosts": ["n1", "n2"], "max_unavailable": 2, "keep_binaries": True},
+        "remove-node n1 n2 --max-unavailable=2 --keep-binaries --cluster prod --yes --output json",
+    ),
+    "remove from a pool": (
+        {"do": "remove-node", "hosts": ["n1"], "terminate_instances": True, "autoscaler": "pin"},
+        "remove-node n1 --terminate-instances --autoscaler=pin --cluster prod --yes --output json",
+    ),
+    "some checks": (
+        {"do": "verify", "checks": "join", "skip": ["policy", "dns"], "peer": ["m1", "n2"], "timeout": "5m"},
+        "verify --checks=join --skip=policy,dns --peer=m1 --peer=n2 --timeout=300 --cluster prod --output json",
     ),
     "pool": (
         {"do": "scale", "pool": "web", "to": 6, "partial": True, "timeout": "5m", "force": True},
@@ -131,9 +148,32 @@ def test_the_command_line_accepts_resume_rollback_and_status() -> None:
     assert parsed(job_argv.status("prod"))["watch"] is False
 
 
-@pytest.mark.parametrize("kind", [Scale, RemoveNode, Reboot, Repair, Apply])
-def test_an_action_has_the_drain_options_of_its_command(kind: type[DrainingAction]) -> None:
-    (do,) = get_args(kind.model_fields["do"].annotation)
-    drain_options = {option.name for option in OPTIONS}
-    of_command = {param.name for param in COMMANDS[do].params}
-    assert drain_options & kind.model_fields.keys() == drain_options & of_command
+# The job sets these options itself, or has them as keys of its own or of the inventory.
+SET_ELSEWHERE = "--cluster --output --yes --plan --expect --verbose --commit --prepare"
+# The other options that are no keys, with the reason.
+NO_KEYS = {
+    "scale": {"--provider-picks": "nodes would be terminated without a drain"},
+    "add-node": {
+        "--name --user --port --key --node-ip --ssh-config --pool --label --taint": "the inventory describes the hosts",
+        "--count --autoscaler --rollback --verify": "a job scales the pools of a cloud",
+        "--password-file --key-pair --security-group --hostname --resend": "a server's disk is erased",
+    },
+    "remove-node": {"--dead": "a person must confirm that a host is lost"},
+    "apply": {
+        "--allow-even": "a job changes no member of etcd",
+        "--allow-outdated": "a person must review the inventory",
+    },
+    "status": {"--watch --wait --every": "the schedule and on_failure repeat a job"},
+}
+
+
+# The action certs runs several commands.
+@pytest.mark.parametrize("do", sorted(MODELS.keys() - {"certs"}))
+def test_each_option_of_a_command_is_a_key_of_its_action(do: str) -> None:
+    params = [param for param in COMMANDS[do].params if param.opts[0].startswith("--")]
+    options = {param.opts[0] for param in params}
+    # The value false gives an option like --no-ignore-daemonsets.
+    options |= {other for param in params for other in param.secondary_opts if not other.startswith("--no-")}
+    left_out = " ".join([SET_ELSEWHERE, *NO_KEYS.get(do, ())]).split()
+    keys = MODELS[do].model_fields.keys() - {"do", "hosts"}
+    assert set(map(flag, keys)) == options.difference(left_out)
