@@ -161,9 +161,10 @@ def run(
             data = jobs_view.preview_data(known, named, found)
             report.result(data, lambda: jobs_view.show_preview(known, named, found, verbose=verbose), found.error)
             return
-        record = service.start(
-            flags.cluster, name, clock, Commands(name), report.say, scheduled=scheduled, commit=commit
-        )
+        with jobs_view.spinner(report, name):
+            record = service.start(
+                flags.cluster, name, clock, Commands(name), report.say, scheduled=scheduled, commit=commit
+            )
         report.warn(*record.findings)
         report.result(jobs_view.data(record), lambda: jobs_view.show_record(record), service.error(record))
 

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
+lazy from rich.progress import Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
+
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
+from scaler.cli.output.report import Output
+from scaler.clients.local import terminal
 from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
 from scaler.jobs.readiness.result import NOT_CHECKED, Passed, result_of, to_json
@@ -25,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
     from datetime import datetime
 
+    from scaler.cli.output.report import Report
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import NamedJob
     from scaler.jobs.readiness.result import JobCheck
@@ -36,6 +42,23 @@ _TIMES = 5
 # As many as fit on one line.
 _SHOWN = 3
 _MARKS = {"ok": ("✓", ""), "warning": ("!", "yellow"), "skipped": ("!", "yellow"), "refused": ("✗", "red")}
+
+
+@contextmanager
+def spinner(report: Report, job: str) -> Iterator[None]:
+    """On a terminal, show for how long ``job`` has been running; its commands print no progress."""
+    if report.output is not Output.text or not report.err.is_terminal:
+        yield
+        return
+    label = TextColumn("job {task.description} is running", markup=False)
+    progress = Progress(SpinnerColumn(), label, TimeElapsedColumn(), console=report.err, transient=True)
+    progress.add_task(job, total=None)
+    terminal.SPINNERS.add(progress)
+    try:
+        with progress:
+            yield
+    finally:
+        terminal.SPINNERS.discard(progress)
 
 
 def row(known: ClusterJobs, named: NamedJob, due: Sequence[datetime]) -> dict[str, Any]:

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -84,6 +85,24 @@ def test_a_job_runs_its_command_and_its_result_is_recorded(inventory: Path, http
     assert (code, record["id"], record["told"]) == (0, posted["id"], {f"webhook generic ({url})": ""})
     shown = (inventory.parent / "state" / "example" / "jobs" / "add" / f"{record['id']}.json").read_text()
     assert httpserver.url_for("/hook") not in shown
+
+
+@pytest.mark.parametrize(("output", "is_shown"), [("text", True), ("json", False)])
+def test_a_terminal_shows_that_the_job_is_running(inventory: Path, output: str, *, is_shown: bool) -> None:
+    (inventory / "jobs.yaml").write_text("jobs:\n  add: {schedule: daily, action: {do: add-node, hosts: [nobody]}}\n")
+    argv = [sys.executable, "-c", MAIN, "job", "run", "add", "--cluster", str(inventory), "--output", output]
+    variables = {"SCALER_STATE_DIR": str(inventory.parent / "state"), "PYTHONPATH": ":".join(sys.path), "TERM": "xterm"}
+    reader, writer = os.openpty()
+    screen = b""
+    with subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=writer, env=os.environ | variables) as process:
+        os.close(writer)
+        # Linux reports the end of a terminal's output as an error.
+        with suppress(OSError):
+            while chunk := os.read(reader, 4096):
+                screen += chunk
+    os.close(reader)
+    assert process.returncode == 3
+    assert (b"job add is running" in screen) is is_shown
 
 
 def test_units_are_planned_written_left_and_taken_out(inventory: Path) -> None:
