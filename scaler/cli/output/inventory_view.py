@@ -40,7 +40,7 @@ def _hosts(data: Mapping[str, Any]) -> Iterator[list[str]]:
         label = f"{name} ({host['listed_as']})" if host["listed_as"] else name
         yield [label, groups, "unknown" if host["unresolved"] else host["address"], _login(host), _place(host)]
     for host in data.get("ignored_hosts", ()):
-        yield [host["name"], f"{', '.join(host['groups'])} (ignored)", host["address"], "-", "-"]
+        yield [f"{host['name']} (ignored)", ", ".join(host["groups"]), host["address"], "-", "-"]
 
 
 def _login(host: Mapping[str, Any]) -> str:

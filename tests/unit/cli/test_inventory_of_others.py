@@ -97,7 +97,7 @@ def test_a_mistake_in_a_groups_variable_is_reported_once_with_its_line(tmp_path:
 def test_a_host_of_another_tool_that_scaler_cannot_use_is_shown_too(tmp_path: Path) -> None:
     done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[master]\nnode_1 ansible_host=192.0.2.11\n"}))
     assert done.exit_code == 0
-    assert "node_1  master (ignored)  192.0.2.11" in done.stdout
+    assert "node_1 (ignored)  master  192.0.2.11" in done.stdout
     assert done.stdout == naming("host node_1: name:")
 
 
@@ -129,7 +129,7 @@ def test_hosts_without_a_group_and_names_of_other_tools_beside_masters_are_named
 
 def test_without_masters_the_hosts_are_shown_with_the_group_to_rename(tmp_path: Path) -> None:
     done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[k8s_masters]\na ansible_host=192.0.2.11\n"}))
-    assert (done.exit_code, "a     k8s_masters (ignored)  192.0.2.11" in done.stdout) == (3, True)
+    assert (done.exit_code, "a (ignored)  k8s_masters  192.0.2.11" in done.stdout) == (3, True)
     assert done.stderr == naming("'k8s_masters'", "rename", "'masters'")
 
 
