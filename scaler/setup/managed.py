@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 from typing import TYPE_CHECKING
@@ -14,28 +13,26 @@ from scaler.clients.local import git_ignore
 from scaler.clients.local.cloud_variables import VARIABLES
 from scaler.clients.local.files import new_directory, write_atomically
 from scaler.errors import InputError
-from scaler.inventory.editing.literals import as_text
 from scaler.model.base import input_error
 from scaler.model.clouds import KINDS, MANAGED, Aks, CloudCluster, Eks, Gke
+from scaler.setup.new import variables_text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-_EXAMPLE = assets.INVENTORIES / "example-cloud"
 _JOBS = "jobs.yaml"
+_EXAMPLE_JOBS = assets.INVENTORIES / "example-cloud" / _JOBS
 
 
 def write(directory: Path, given: Mapping[str, object]) -> CloudCluster:
     """Write the variables and an example of jobs; raises InputError before anything is written."""
     variables = {"cluster_name": directory.name, **given}
     cluster = _validate(directory, variables)
-    text = (_EXAMPLE / VARIABLES).read_text(encoding="utf-8")
-    for name, value in variables.items():
-        text = with_variable(text, name, value)
-    jobs = with_variable((_EXAMPLE / _JOBS).read_text(encoding="utf-8"), "cluster", cluster.name)
+    example = _EXAMPLE_JOBS.read_text(encoding="utf-8")
+    jobs = re.sub(r"(?m)^cluster: .*$", f'cluster: "{cluster.name}"', example)
     with new_directory(directory) as fresh:
-        for name, content in {VARIABLES: text, _JOBS: jobs}.items():
+        for name, content in {VARIABLES: variables_text(variables), _JOBS: jobs}.items():
             write_atomically(fresh / name, content.encode())
     git_ignore.ignore_credentials(cluster)
     return cluster
@@ -79,14 +76,3 @@ def _kubeconfig_step(cluster: CloudCluster) -> str:
             return f"az aks get-credentials --name {name} {place} --file {path}"
         case _:
             return f"# Download the cluster's kubeconfig from the cloud's console to {path}"
-
-
-def with_variable(text: str, name: str, value: object) -> str:
-    """Set a variable in the example, which has each with its explanation: set, or as a comment."""
-    line = f"{name}: {json.dumps(as_text(value), ensure_ascii=False)}"  # JSON is YAML
-    changed, count = re.subn(rf"^(# )?{re.escape(name)}:.*$", lambda _: line, text, count=1, flags=re.MULTILINE)
-    if not count:
-        raise InputError(
-            f"unknown variable {name}", hint="inventories/example-cloud/group_vars/all.yml explains all of them"
-        )
-    return changed

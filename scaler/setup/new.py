@@ -279,11 +279,16 @@ def _files(directory: Path, draft: Draft) -> dict[str, str]:
     values = {"cluster_name": directory.name, **draft.variables}
     if wrong := unknown(values, all_names()):
         raise InputError(f"unknown variable {wrong[0]}", hint=f"{assets.page(_MANUAL)} has all variables")
+    found = {"hosts.yml": text, "group_vars/all.yml": variables_text(values)}
+    return {**found, "admin.kubeconfig": draft.kubeconfig} if draft.kubeconfig else found
+
+
+def variables_text(values: Mapping[str, object]) -> str:
+    """Return the content of ``group_vars/all.yml``: only the variables that are set, and where the others are."""
+    header = f"---\n# The cluster's variables. All others, with their defaults: {assets.page(_MANUAL)}\n"
     # JSON is YAML.
     rows = [f"{name}: {json.dumps(as_text(value), ensure_ascii=False)}\n" for name, value in values.items()]
-    header = f"---\n# The cluster's variables. All others, with their defaults: {assets.page(_MANUAL)}\n"
-    found = {"hosts.yml": text, "group_vars/all.yml": "".join([header, *rows])}
-    return {**found, "admin.kubeconfig": draft.kubeconfig} if draft.kubeconfig else found
+    return "".join([header, *rows])
 
 
 def _text(word: str) -> str:

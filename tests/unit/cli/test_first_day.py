@@ -48,6 +48,9 @@ def test_a_managed_inventory_takes_one_command_and_has_valid_jobs(kind: str) -> 
     more = {"gke": "--project shop", "aks": "--subscription 0-1 --resource-group shop"}.get(kind, "")
     written = scaler(f"inventory new staging --kind {kind} --region north --cluster-id 0123 {more}")
     assert written["next"][0] == naming(f"{written['directory']}/admin.kubeconfig")
+    _, header, *variables = Path(written["directory"], "group_vars/all.yml").read_text().splitlines()
+    assert header == naming("reference/inventory.md")
+    assert len(variables) == 4 + more.count("--")
     jobs = Path(written["directory"], "jobs.yaml")
     jobs.write_text(jobs.read_text().replace("enabled: false", "enabled: true"))
     assert scaler("inventory check -c staging")["warnings"] == [naming("admin.kubeconfig", kind, "0123", "north")]
