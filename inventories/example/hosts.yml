@@ -4,7 +4,7 @@
 # The name of a host is the name of its Node: letters, digits, '-' and '.', at most 63 characters.
 # No two hosts have the same address. Keep the shape all → children → group → hosts: scaler writes to this file.
 #
-# group_vars/all.yml explains all variables. Those of a host's connection (ansible_* and ssh_jump*) and of its
+# group_vars/all.yml explains the variables. Those of a host's connection (ansible_* and ssh_jump*) and of its
 # components, like kubelet_config, may differ by host: a value beside a host's name applies to that host only. Variables
 # of the whole cluster, like versions and networks, belong in group_vars/all.yml.
 all:
@@ -14,8 +14,6 @@ all:
     masters:
       hosts:
         m1:
-          # The host's IP address or DNS name, for SSH. By default its name above. It is also its address for
-          # Kubernetes, etcd and the load balancers, unless node_ip gives another one.
           ansible_host: 192.0.2.11
     # Members of etcd. For scaler init one host: the one in masters (then each new master gets an etcd member too), or
     # another one (then etcd runs on its own hosts, and scaler add-etcd adds members).
@@ -47,7 +45,4 @@ all:
           # Connection variables of this host, where they differ from the other hosts.
           ansible_user: ops
           ansible_port: 2222
-          # Hosts that fail together, like those in a rack, have the same value. scaler scale spreads workers over the
-          # failure domains, and the Node gets the value as its label topology.kubernetes.io/zone. A host's pool is set
-          # here too, as in: pool: web
           failure_domain: rack-2

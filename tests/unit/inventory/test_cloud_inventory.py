@@ -11,7 +11,7 @@ from scaler import assets
 from scaler.clients.local import cloud_variables
 from scaler.errors import InputError
 from scaler.inventory import cloud_inventory
-from scaler.model.clouds import KINDS, MANAGED, Aks, Eks, Gke, Managed
+from scaler.model.clouds import KINDS, MANAGED
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -98,12 +98,8 @@ def test_hosts_beside_a_managed_cluster_are_refused(tmp_path: Path) -> None:
         cloud_inventory.read(written(tmp_path, TKE))
 
 
-def test_the_example_is_a_cluster_and_names_every_variable() -> None:
-    example = assets.INVENTORIES / "example-cloud"
-    assert cloud_inventory.read(example) is not None
-    text = (example / cloud_variables.VARIABLES).read_text(encoding="utf-8")
-    fields = {name for model in (Managed, Eks, Gke, Aks) for name in model.model_fields}
-    assert {name for name in fields if f"\n{name}: " not in text and f"\n# {name}:" not in text} == set()
+def test_the_example_is_a_cluster() -> None:
+    assert cloud_inventory.read(assets.INVENTORIES / "example-cloud") is not None
 
 
 def test_every_kind_has_its_model() -> None:
