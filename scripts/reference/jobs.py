@@ -9,7 +9,6 @@ from itertools import pairwise
 from typing import Literal, cast, get_args, get_origin
 lazy from collections.abc import Iterable
 
-from annotated_types import Le
 from pydantic import BaseModel
 from typer.core import TyperArgument, TyperOption
 lazy from pydantic.fields import FieldInfo
@@ -97,7 +96,7 @@ def _with_values(meaning: str, field: FieldInfo) -> str:
         values = get_args(kind) if get_origin(kind) is Literal else ()
         if not all(f"`{value}`" in meaning for value in values):
             sentences.append(f"It is one of {code(values)}." if values[1:] else f"It is {code(values)}.")
-    sentences += [f"It is at most {limit.le}." for limit in field.metadata if isinstance(limit, Le)]
+    sentences += [f"It is at most {limit.le}." for limit in field.metadata if hasattr(limit, "le")]
     return " ".join(sentences)
 
 
