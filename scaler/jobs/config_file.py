@@ -254,9 +254,9 @@ def _suggestion(errors: list[ErrorDetails]) -> str:
     """Return a hint with the known key or action that is closest to an unknown one, or with the place of a key."""
     for error in errors:
         if error["type"] == "extra_forbidden" and error["loc"][-1] not in _REPLACED_KEYS:
-            wrong, known = str(error["loc"][-1]), _model_at(error["loc"][:-1]).model_fields.keys()
+            wrong, known = str(error["loc"][-1]), list(_model_at(error["loc"][:-1]).model_fields)
         elif error["type"] == "union_tag_invalid":
-            wrong, known = str(error["ctx"]["tag"]), actions.ACTIONS.keys()
+            wrong, known = str(error["ctx"]["tag"]), list(actions.ACTIONS)
         else:
             continue
         if near := difflib.get_close_matches(wrong, known, n=1):

@@ -27,7 +27,7 @@ _SECONDS_OF_A_DAY = 86400
 _TIME_OF_DAY = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
 # Control characters, halves of characters, and ends of lines and paragraphs.
 _NO_TEXT = {"Cc", "Cs", "Zl", "Zp"}
-_ONLY_MANAGED = {"min", "max", "autoscaler", "rollback", "verify", "keep_instances", "terminate_instances"}
+ONLY_MANAGED = {"min", "max", "autoscaler", "rollback", "verify", "keep_instances", "terminate_instances"}
 
 
 def _zone(text: str) -> str:
@@ -264,5 +264,5 @@ def why_unsupported(action: Action, kind: str, *, rolls_back: bool) -> str:
 
 
 def _why_only_managed(action: Action) -> str:
-    keys = action.model_dump(include=_ONLY_MANAGED, exclude_defaults=True)
+    keys = action.model_dump(include=ONLY_MANAGED, exclude_defaults=True)
     return f"{' and '.join(keys)}: for pools of managed clusters, and the cluster is of kind binary" if keys else ""

@@ -6,7 +6,7 @@ import json
 import re
 from datetime import time
 from itertools import pairwise
-from typing import Literal, cast, get_args, get_origin
+from typing import Any, Literal, cast, get_args, get_origin
 lazy from collections.abc import Iterable
 
 from pydantic import BaseModel
@@ -95,7 +95,7 @@ def _with_values(meaning: str, field: FieldInfo) -> str:
     for kind in () if is_list else (field.annotation, *get_args(field.annotation)):
         values = get_args(kind) if get_origin(kind) is Literal else ()
         if not all(f"`{value}`" in meaning for value in values):
-            sentences.append(f"It is one of {code(values)}." if values[1:] else f"It is {code(values)}.")
+            sentences.append(f"The values are {code(values)}." if values[1:] else f"The value is {code(values)}.")
     sentences += [f"It is at most {limit.le}." for limit in field.metadata if hasattr(limit, "le")]
     return " ".join(sentences)
 
@@ -106,15 +106,20 @@ def _action(do: str) -> str:
     of_drain = kind.model_fields.keys() & _DRAIN_KEYS if issubclass(kind, DrainingAction) else set()
     rows = [_action_row(do, name) for name in kind.model_fields if name not in {"do", *of_drain}]
     sentences = [(kind.__doc__ or "").replace("``", "`")]
-    # Without a pool, scale is refused on a managed cluster too.
-    example = cast("Action", kind.model_construct(do=do, pool="web"))
-    if model.why_unsupported(example, KINDS[0], rolls_back=False):
+    if _is_refused_in_clouds(do):
         sentences.append("This action is only for self-managed clusters.")
     if of_drain:
         lacking = [name for name in _DRAIN_KEYS if name not in of_drain]
         exception = f", except {code(lacking)}" if lacking else ""
         sentences.append(f"It also takes the [keys of a drain](#keys-of-a-drain){exception}.")
     return "\n\n".join(filter(None, [f"### `do: {do}`", " ".join(sentences), table(_HEAD, rows)]))
+
+
+def _is_refused_in_clouds(do: str, *keys: str) -> bool:
+    """Return whether a managed cluster refuses the action with a pool and with ``keys``."""
+    values: dict[str, Any] = {"do": do, **dict.fromkeys(("pool", *keys), True)}
+    action = cast("Action", ACTIONS[do].model_construct(**values))
+    return bool(model.why_unsupported(action, KINDS[0], rolls_back=False))
 
 
 def _action_row(do: str, name: str) -> tuple[str, str, str]:
@@ -126,6 +131,10 @@ def _action_row(do: str, name: str) -> tuple[str, str, str]:
         meaning = _explanation(kind, name)
     else:
         meaning = _with_keys(parameter.help or "")
+    if name in model.ONLY_MANAGED:
+        meaning += " It is only for managed clusters."
+    elif _is_refused_in_clouds(do, name) and not _is_refused_in_clouds(do):
+        meaning += " It is only for self-managed clusters."
     default = _default(field)
     if not default and parameter and parameter.default:
         default = code([str(parameter.default)])

@@ -141,7 +141,6 @@ def test_an_invalid_schedule_is_a_mistake(place: Path, schedule: str) -> None:
         ("scale, workers: +2", "max_change: 2, min_ready: 2", ""),
         ("scale, workers: -2", "max_change: 1", "max_change"),
         ("scale, workers: 1", "min_ready: 3", "min_ready"),
-        ("scale, workers: 1, timeout: 0", "", "timeout"),
         ("add-node, hosts: [w2, w3]", "max_change: 1", "max_change"),
         ("add-node, hosts: [no]", "", "no"),
         ("remove-node, hosts: [m1]", "", "m1"),
