@@ -48,14 +48,14 @@ def predict(cluster: Cluster, targets: Sequence[str], others: Mapping[str, str])
             )
         except PreflightError as e:
             raise InputError(e.message, hint=e.hint) from e
-        settings = stages[-1].settings
+        settings = stages[-1].settings if stages else settings
     return stages
 
 
 def _stages_to(
     settings: Settings, requested: Mapping[Project, str], patches: versions.Patches, dns_version: str = ""
 ) -> list[Stage]:
-    """Return the ``requested`` upgrade, after those that have to come first."""
+    """Return the ``requested`` upgrade, after those that have to come first; none if it changes nothing."""
     running: dict[Project, list[str]] = {"kubernetes": [settings.kubernetes_version], "etcd": [settings.etcd_version]}
     try:
         chosen = versions.choose(requested, settings, running, patches)
@@ -63,14 +63,15 @@ def _stages_to(
         if e.first == requested:
             raise
         earlier = _stages_to(settings, e.first, patches)
-        if earlier[-1].settings == settings:
+        if not earlier:
             raise
         return [*earlier, *_stages_to(earlier[-1].settings, requested, patches, dns_version)]
     command = versions.command_for({project: chosen[project] for project in requested})
     if dns_version:
         command += f" --with coredns={dns_version}"
     image = dns.wanted_image(settings.coredns_image, chosen["kubernetes"], dns_version)
-    return [Stage(command, Upgrade(versions=chosen).applied_to(settings).model_copy(update={"coredns_image": image}))]
+    upgraded = Upgrade(versions=chosen).applied_to(settings).model_copy(update={"coredns_image": image})
+    return [] if upgraded == settings else [Stage(command, upgraded)]
 
 
 def must_have_images(session: Session, state: ClusterState, upgrade: Upgrade) -> None:

@@ -67,6 +67,23 @@ def transfer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, httpserver: HTTPSe
     return export_and_import
 
 
+@pytest.mark.parametrize(
+    ("options", "upgrades"),
+    [
+        ("--to 1.26.3", []),
+        ("--to 1.27.4 --to 1.27.4", ["--to 1.27.4"]),
+        ("--to 1.26.3 --with etcd=3.6.12", ["--to 1.26.3 --with etcd=3.6.12"]),
+    ],
+)
+def test_an_upgrade_that_changes_nothing_is_not_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: str, upgrades: list[str]
+) -> None:
+    cluster = UpgradingCluster(tmp_path, masters=1, versions={"etcd": "3.6.4"})
+    opened(cluster, monkeypatch, tmp_path)
+    listed = scaler(f"offline export prod.tar --plan {options}")["upgrades"]
+    assert [each.partition(" --cluster")[0] for each in listed] == [f"scaler upgrade {each}" for each in upgrades]
+
+
 @pytest.mark.long
 def test_the_archive_has_every_upgrade_on_the_way(tmp_path: Path, transfer: Transfer) -> None:
     cluster = UpgradingCluster(tmp_path, masters=1, versions={"etcd": "3.5.21"})
