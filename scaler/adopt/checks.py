@@ -16,6 +16,7 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.install.binaries import kubectl_binary
 from scaler.install.reference import master, master_credentials, node_signer, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
+from scaler.maintenance.growth.planning import read_only_member
 from scaler.model import backend_lines, etcd_versions
 from scaler.model.findings import Finding, as_error
 from scaler.model.plans.plan import FromModel
@@ -77,6 +78,8 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     yield _Check(["remove-master", "replace-master"], _check_endpoint)
     if "add-master" not in settings.refused_commands:
         yield _Check(changes, _check_balancers)
+    if "replace-master" not in settings.refused_commands:
+        yield _Check(["replace-master"], _check_only_member)
     yield _Check([name for name in changes if not name.startswith("remove")], _check_etcd_version)
     yield _Check(["add-etcd", "remove-etcd"], _check_external_etcd)
     for check in (_check_reference, _check_parity):
@@ -165,10 +168,20 @@ def _check_reference(session: Session, group: Group) -> None:
         raise _RefusalError("\n".join(each.message for each in errors), hint=errors[0].hint)
     parts = [each for each in results if isinstance(each, master.Part)]
     # add-master moves a single member itself.
-    is_single = cluster.has_stacked_etcd and len(cluster.masters) == 1
-    if not is_single and (error := catch_error(partial(master.must_serve_other_hosts, parts))):
+    member = read_only_member(session, secrets=False)
+    if not member and (error := catch_error(partial(master.must_serve_other_hosts, parts))):
         raise _RefusalError(error.message, hint=error.hint)
-    master_credentials.must_have_ca_keys(parts, directory, [*map(user_files.read_text, directory.glob("*.key"))])
+    keys = [user_files.read_text(path) for path in directory.glob("*.key")]
+    master_credentials.must_have_ca_keys(parts, directory, keys, member.replaced_certificates if member else ())
+
+
+def _check_only_member(session: Session) -> None:
+    member = read_only_member(session, secrets=False)
+    if member and member.needs_move:
+        raise PreflightError(
+            f"etcd on {member.host.name} does not serve other hosts over TLS",
+            hint="it does once masters are added: scaler add-master HOST HOST",
+        )
 
 
 def _check_parity(session: Session, group: Group) -> None:

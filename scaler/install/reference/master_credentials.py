@@ -71,10 +71,11 @@ def find_ca_keys(
     return pairs
 
 
-def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str]) -> None:
+def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str], replaced: Collection[str]) -> None:
     """Raise InputError if ``keys`` lack the key of a CA; for ``parts`` that were read without their secrets.
 
-    The controller manager's signing CA is exempt, because its key is on the master.
+    The controller manager's signing CA is exempt, because its key is on the master. The ``replaced`` certificates
+    need no key.
     """
     manager = "kube-controller-manager"
     signers = [
@@ -83,7 +84,8 @@ def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str])
         if manager in part.setup.commands
         for certificate in bundles.certificates(part.setup.text(part.setting("cluster-signing-cert-file", manager)))
     ]
-    others = (ca for ca in issuers(parts).values() if set(signers).isdisjoint(bundles.certificates(ca.certificate)))
+    cas = [ca for path, ca in issuers(parts).items() if path not in replaced]
+    others = (ca for ca in cas if set(signers).isdisjoint(bundles.certificates(ca.certificate)))
     _refuse_missing((ca for ca in others if not alike.key_of(ca.certificate, keys)), pki_dir)
 
 

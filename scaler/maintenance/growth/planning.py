@@ -29,7 +29,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
         progress("reading the certificates of the API servers")
         addresses = {master.name: master.address for master in cluster.masters}
         lacking = ServedCertificates(session, cluster.masters).lacking(addresses)
-    member = _read_only_member(session)
+    member = read_only_member(session)
     warnings: list[Finding] = []
     if member and member.needs_move:
         _must_be_movable(session, member)
@@ -50,14 +50,14 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     return prepare(session, intended.hosts, progress=progress)
 
 
-def _read_only_member(session: Session) -> Member | None:
+def read_only_member(session: Session, *, secrets: bool = True) -> Member | None:
     """Return etcd and the API server of an adopted cluster that runs one of each, as services on one host."""
     cluster = session.cluster
     settings = cluster.settings
     is_single = len(cluster.masters) == 1 and cluster.has_stacked_etcd
     if not (is_single and settings.masters_from_reference and settings.etcd_client):
         return None
-    member = read_member(session.ssh, cluster.masters[0])
+    member = read_member(session.ssh, cluster.masters[0], secrets=secrets)
     has_units = all(f"{name}.service" in member.setup.units for name in (ETCD, APISERVER))
     return member if has_units else None
 

@@ -59,6 +59,7 @@ class Guide:
     routed_by_hand: tuple[str, ...] = ()
     etcd_tls: bool = True
     own_etcd_ca: bool = False
+    etcd_address: str = M1
     node_mask: int = 24
     proxy_cidr: str = ""
     hosts: str = ""
@@ -208,8 +209,8 @@ class Hosts(FakeSsh):
         if name == "m1":
             tls = "--{0}cert-file=/ssl/etcd.pem --{0}key-file=/ssl/etcd-key.pem --{0}trusted-ca-file=/ssl/etcd-ca.pem "
             flags["etcd"] = (tls.format("") + tls.format("peer-")) * guide.etcd_tls + (
-                f"--data-dir=/etcd --initial-advertise-peer-urls=https://{M1}:2380 "
-                f"--advertise-client-urls=https://{M1}:2379"
+                f"--data-dir=/etcd --initial-advertise-peer-urls=https://{guide.etcd_address}:2380 "
+                f"--advertise-client-urls=https://{guide.etcd_address}:2379"
             )
             flags["etcd"] += " --listen-client-urls=http://127.0.0.1:2379" * (not guide.etcd_tls)
             flags["kube-apiserver"] = (

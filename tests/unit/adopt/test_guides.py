@@ -162,6 +162,13 @@ def test_an_obstacle_is_named(start: Any, guide: Guide, command: str, words: tup
     assert adopt()["commands"][command]["why"] == naming(*words)
 
 
+def test_no_key_is_needed_of_an_etcd_ca_that_add_master_replaces(start: Any) -> None:
+    start(replace(KUBEASZ, own_etcd_ca=True, etcd_address="127.0.0.1"))
+    found = adopt()["commands"]
+    assert found["add-master"]["obstacles"] == []
+    assert found["replace-master"]["why"] == naming("etcd on m1", "scaler add-master HOST HOST")
+
+
 def test_the_printed_step_removes_its_obstacle(start: Any, tmp_path: Path) -> None:
     start(replace(KUBEASZ, files={"/registry-key.pem": "key"}))
     step = "scaler adopt --refresh --with-secrets --name prod"

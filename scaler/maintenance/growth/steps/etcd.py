@@ -45,10 +45,10 @@ class _Restart(Value):
     saved: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
 
 
-def read_member(ssh: Ssh, host: Host) -> Member:
+def read_member(ssh: Ssh, host: Host, *, secrets: bool = True) -> Member:
     """Read etcd and the API server on ``host``, and the CA of an earlier move."""
     paths = [f"{etcd_settings.DIRECTORY}/*"]
-    return Member(host, find(ssh, host, [ETCD, APISERVER], paths=paths, secrets=True, digests=False))
+    return Member(host, find(ssh, host, [ETCD, APISERVER], paths=paths, secrets=secrets, digests=False))
 
 
 def is_moved(client: EtcdClient) -> bool:
