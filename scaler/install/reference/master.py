@@ -62,10 +62,8 @@ class Part:
 
     def setting(self, flag: str, component: str = "") -> str:
         """Return a setting of ``component``, by default of etcd or the API server."""
-        field = flag
-        if flag.endswith("-file"):
-            side = "peer" if flag.startswith("peer-") else "client"
-            field = f"{side}-transport-security.{flag.removeprefix('peer-')}"
+        section, name = field_of(flag)
+        field = f"{section}.{name}" if section else name
         return self.setup.setting(
             component or next(iter(self.setup.commands)), flag, field, bare="true" * ("cluster" in flag)
         )
@@ -141,6 +139,14 @@ class Part:
         """
         name = self.replace_identity(self.setting("name"), host)
         return host.name if name == self.setting("name") else name
+
+
+def field_of(flag: str) -> tuple[str, str]:
+    """Return the section, if any, and the name that etcd's configuration file has for ``flag``."""
+    name = flag.removeprefix("peer-")
+    if not name.endswith(("-file", "client-cert-auth")):
+        return "", flag
+    return ("client-transport-security" if name == flag else "peer-transport-security"), name
 
 
 def read(

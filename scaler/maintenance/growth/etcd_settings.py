@@ -7,7 +7,7 @@ from typing import NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from scaler.errors import PreflightError
-from scaler.install.reference.master import APISERVER, ETCD
+from scaler.install.reference.master import APISERVER, ETCD, Part, field_of
 from scaler.model import setting_lines
 from scaler.model.endpoints import is_loopback
 from scaler.model.etcd import client_url, peer_url
@@ -33,8 +33,7 @@ class Member(NamedTuple):
 
     def setting(self, flag: str) -> str:
         """Return a setting of etcd, which its configuration file may have in a section."""
-        section, name = _field_of(flag)
-        return self.setup.setting(ETCD, flag, f"{section}.{name}" if section else name)
+        return Part(self.host, self.setup).setting(flag, ETCD)
 
     def urls(self, flag: str) -> list[str]:
         """Return the URLs of a setting of etcd, or its default."""
@@ -144,20 +143,12 @@ def _includes_loopback(listener: SplitResult) -> bool:
     return listener.hostname in _ALL_ADDRESSES or is_loopback(listener.hostname or "")
 
 
-def _field_of(flag: str) -> tuple[str, str]:
-    """Return the section, if any, and the name that etcd's configuration file has for ``flag``."""
-    name = flag.removeprefix("peer-")
-    if name not in _TLS:
-        return "", flag
-    return ("client-transport-security" if name == flag else "peer-transport-security"), name
-
-
 def _with_etcd_setting(member: Member, texts: dict[str, str], flag: str, value: str) -> dict[str, str]:
     """Return the files that change if etcd gets ``value`` for ``flag``, where it has its other settings."""
     if config := member.setting("config-file"):
         if texts.get(config, "{").lstrip().startswith("{"):
             raise _not_editable(member, f"{config} is no YAML file that scaler can edit", "give etcd flags instead")
-        return {config: setting_lines.with_field(texts[config], *_field_of(flag), value)}
+        return {config: setting_lines.with_field(texts[config], *field_of(flag), value)}
     variable = f"ETCD_{flag.upper().replace('-', '_')}"
     if changed := setting_lines.with_changes(texts, flag, value, variable):
         return changed
