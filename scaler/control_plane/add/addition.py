@@ -140,7 +140,7 @@ def _must_end_odd(session: Session, hosts: Sequence[Host]) -> None:
     state = etcd_health.wait_until_stable(session.etcd, session.clock, own_members, min_stable_seconds=0)
     # If etcd differs from the inventory, the later checks decide.
     if len(state.voting_members) == len(listed):
-        quorum_warnings(names, listed, allow_even=False)
+        quorum_warnings(session.cluster, hosts, listed, allow_even=False)
 
 
 def _staying_members_must_be_healthy(state: EtcdState, leaving_peer_urls: Collection[str]) -> None:

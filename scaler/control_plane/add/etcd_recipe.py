@@ -51,7 +51,7 @@ def plan(
     known = {host.name for host in cluster.etcd}
     changing = [host for host in hosts if host.name not in known]
     names = [host.name for host in changing]
-    risks = add_master.quorum_warnings(names, voters, allow_even=allow_even)
+    risks = add_master.quorum_warnings(cluster, changing, voters, allow_even=allow_even)
     return Plan(
         change="add-etcd",
         cluster=cluster.name,

@@ -6,6 +6,7 @@ Only etcd's members join one at a time, and nothing else happens between them: t
 
 from __future__ import annotations
 
+import shlex
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -26,6 +27,7 @@ from scaler.errors import GuardError, PreflightError
 from scaler.install.builds import TEMPLATES, MasterBuild
 from scaler.model import quorum
 from scaler.model.findings import Finding
+from scaler.model.plans.changes import ADD_COMMANDS
 from scaler.model.plans.endpoint import single_point_warnings
 from scaler.model.plans.plan import Plan, StepSpec
 from scaler.model.plans.recipe import together
@@ -194,7 +196,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     risks: list[Finding] = []
     if hosts_to_add:
         if cluster.has_stacked_etcd:
-            risks += quorum_warnings([host.name for host in hosts_to_add], voters, allow_even=allow_even)
+            risks += quorum_warnings(cluster, hosts_to_add, voters, allow_even=allow_even)
         risks += _endpoint_warnings(cluster, addresses, hosts_to_add)
     targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
     cni_needs_step_at_join = existing.needs_join_step
@@ -283,21 +285,31 @@ def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[Finding]:
     return [Finding.action("master-without-vip", message, fix=fix)]
 
 
-def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[Finding]:
+def command_for(cluster: Cluster, group: str, hosts: Sequence[Host]) -> str:
+    """Return the command that adds ``hosts`` to ``group``, with the address of each that the inventory lacks."""
+    known = cluster.hosts()
+    arguments = [host.name if host.name in known else f"{host.name}={host.address}" for host in hosts]
+    return shlex.join(["scaler", ADD_COMMANDS[group], *arguments])
+
+
+def quorum_warnings(
+    cluster: Cluster, new: Sequence[Host], voters: Collection[str], *, allow_even: bool
+) -> list[Finding]:
     """Return the warnings about etcd's quorum while the hosts ``new`` join the ``voters`` one by one.
 
     Each moment at which etcd tolerates no failure gets a warning. An even final number of voting members gets a
     warning with ``allow_even``, and raises GuardError without it.
     """
-    joining = [name for name in new if name not in voters]
+    joining = [host.name for host in new if host.name not in voters]
     if not joining:
         return []
     warnings = []
     if even_warning := quorum.why_even(len(voters) + len(joining)):
         if not allow_even:
+            command = command_for(cluster, "masters" if cluster.has_stacked_etcd else "etcd", new)
             raise GuardError(
                 f"etcd would end with an even number of voting members: {even_warning}",
-                hint="add one more in the same command, or use --allow-even",
+                hint=f"add one more host, with the same options: {command} HOST; or use --allow-even",
             )
         warnings.append(Finding.impact("even-members", even_warning))
     for joined_count, name in enumerate(joining, start=1):

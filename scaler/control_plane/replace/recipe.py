@@ -22,7 +22,12 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
     joining = addition.hosts if addition else ()
     added = addition.steps if addition else ()
     remove_first = bool(removal.dead)
-    warnings = (*removal.warnings, *(addition.warnings if addition else ()))
+    warnings = [*removal.warnings, *(addition.warnings if addition else ())]
+    if addition and joining and removal.hosts:
+        # The number of members after the first half does not stay.
+        first_half = removal if remove_first else addition
+        passing = [each for each in first_half.warnings if each.cause == "even-members"]
+        warnings = [each for each in warnings if each not in passing]
     return Plan(
         change=CHANGE,
         cluster=cluster.name,

@@ -6,13 +6,13 @@ servers that no load balancer could take out of service before.
 The nodes are moved last: so all that precedes the first promotion is on the masters, and can be rolled back.
 """
 
-import shlex
 from dataclasses import dataclass, field
 from typing import NamedTuple
 lazy from collections.abc import Callable, Iterator, Sequence
 
 from scaler.control_plane.add import planning as add
 from scaler.control_plane.add import repair_recipe
+from scaler.control_plane.add.recipe import command_for
 from scaler.control_plane.endpoint import addresses_of
 from scaler.control_plane.load_balancers import files as balancer_files
 from scaler.control_plane.steps import membership
@@ -170,9 +170,9 @@ class Growth:
             raise self._without_endpoint(cluster)
 
     def _without_endpoint(self, cluster: Cluster) -> PreflightError:
-        known = cluster.hosts()
-        hosts = [host.name if host.name in known else f"{host.name}={host.address}" for host in self.request.hosts]
-        command = shlex.join(["scaler", _COMMAND, *hosts, *["--allow-even"] * self.request.allow_even])
+        command = command_for(cluster, "masters", self.request.hosts)
+        if self.request.allow_even:
+            command += " --allow-even"
         return PreflightError(
             f"the nodes reach the API at {cluster.settings.api_endpoint}, which is {cluster.masters[0].name} itself",
             hint=f"give them an endpoint that all masters serve, with a free address: {command} --vip ADDRESS; "

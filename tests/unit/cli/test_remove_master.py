@@ -504,6 +504,23 @@ def test_a_running_master_is_replaced_and_there_are_never_fewer(plane: FakeContr
     assert plane.outages == []
 
 
+@pytest.mark.parametrize("dead", [False, True])
+def test_a_replacement_does_not_warn_of_an_even_number_that_does_not_stay(
+    plane: FakeControlPlane, *, dead: bool
+) -> None:
+    if dead:
+        power_off(plane, "m1")
+    plan = run_json("replace-master", "m1", "m4", *["--dead"] * dead, "--plan")["data"]["plan"]
+    assert naming("no more failures than") not in plan["warnings"]
+    assert (naming("tolerates no failure") in plan["warnings"]) == dead
+
+
+def test_the_hint_for_an_even_number_of_masters_names_the_hosts(plane: FakeControlPlane) -> None:
+    hint = run_json("add-master", "m4", "--plan")["error"]["hint"]
+    assert hint == naming("scaler add-master m4 HOST", "--allow-even")
+    assert plane.events == []
+
+
 def test_a_dead_member_of_an_etcd_of_its_own_leaves_though_the_api_is_down(members: FakeControlPlane) -> None:
     power_off(members, "e1")
     members.fakes.kube.down = "connection refused"

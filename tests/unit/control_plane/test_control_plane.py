@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.control_plane.add import planning as add
+from scaler.control_plane.add.recipe import quorum_warnings
 from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import GuardError, InputError, IntegrityError, PreflightError, UnreachableError
 from scaler.install.credentials import apiserver_subject, check_extra_files, read_pair
@@ -91,6 +92,15 @@ def test_an_even_number_of_voting_members_is_refused_first(plane: FakeControlPla
         prepared(plane, only=1)
     assert "--allow-even" in caught.value.hint
     assert not prepared(plane, only=1, allow_even=True).empty
+
+
+def test_the_hint_for_an_even_number_has_the_address_of_a_host_that_the_inventory_lacks(
+    members: FakeControlPlane,
+) -> None:
+    unlisted = members.new[0].model_copy(update={"name": "e9"})
+    with pytest.raises(GuardError) as caught:
+        quorum_warnings(members.session().cluster, [unlisted], ["e1"], allow_even=False)
+    assert f"scaler add-etcd e9={unlisted.address} HOST" in caught.value.hint
 
 
 def test_a_file_for_the_api_server_that_is_not_here_is_refused(tmp_path: Path) -> None:
