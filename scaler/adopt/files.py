@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _HEADER = """\
 # Written by scaler adopt: above each variable is where its value was read.
-# inventories/example/group_vars/all.yml explains the variables.
+# The page "Inventory" of the manual explains the variables.
 """
 _NOT_EVALUATED = {"refused_commands", *layout.NAMES}
 # The component of the store that each program belongs to.
