@@ -1,6 +1,6 @@
 """Use a load balancer that scaler does not run, by a program of the user.
 
-The program gets its task as JSON on standard input:
+The program runs in the inventory's directory, like a hook, and gets its task as JSON on standard input:
 
     {"action": "set", "cluster": "prod", "endpoint": "lb.example.net:6443", "check": false,
      "backends": [{"name": "m1", "address": "192.0.2.11", "port": 6443}]}
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from scaler.clients.local.process import ProcessError, run
+from scaler.clients.local import process
 from scaler.errors import StepError
 from scaler.model.state import ApiObject
 from scaler.network.load_balancers import Backend, Balancer, BalancerClients, ByConfiguration
@@ -97,14 +97,17 @@ def _backends(masters: Sequence[Host], port: int) -> list[dict[str, Any]]:
 def _request(clients: BalancerClients, action: str, **more: Any) -> str:  # noqa: ANN401 - JSON values
     settings = clients.cluster.settings
     request = {"action": action, "cluster": settings.cluster_name, "endpoint": settings.api_endpoint, **more}
+    directory = clients.cluster.directory
+    failed = f"loadbalancer_command failed to {action}"
+    hint = f"run it by hand in {directory} with this on its standard input: {json.dumps(request)}"
     try:
-        return run(list(settings.loadbalancer_command), stdin=json.dumps(request), timeout=SECONDS).out
-    except ProcessError as e:
-        stderr = e.completed.err.strip() if e.completed else ""
-        raise StepError(
-            f"loadbalancer_command failed to {action}: {stderr or e.message}",
-            hint="run it by hand with this on its standard input: " + json.dumps(request),
-        ) from e
+        status, out, err = process.call(settings.loadbalancer_command, request, SECONDS, directory)
+    except process.ProcessError as e:
+        raise StepError(f"{failed}: {e.message}", hint=hint) from e
+    if status != 0:
+        output = process.last_words(err.strip() or out)
+        raise StepError(f"{failed}: exit status {status}: {output or 'no output'}", hint=hint)
+    return out
 
 
 DRIVER = External()

@@ -169,9 +169,24 @@ def test_an_answer_without_backends_is_reported(external: Setup, output: str) ->
         serving(external)
 
 
+def test_the_program_runs_in_the_directory_of_the_inventory(tmp_path: Path) -> None:
+    (tmp_path / "balancer.py").write_text(f"#!{sys.executable}\n{PROGRAM}")
+    (tmp_path / "balancer.py").chmod(0o700)
+    setup = Setup(tmp_path, "external", loadbalancer_command=("./balancer.py", "backends.json"))
+    assert setup.driver.set_backends(setup.clients, setup.balancers, [M1]) == {}
+    assert (tmp_path / "backends.json").exists()
+
+
+def test_a_silent_failure_is_reported_without_the_arguments(tmp_path: Path) -> None:
+    setup = Setup(tmp_path, "external", loadbalancer_command=("false", "s3cr3t"))
+    (why,) = setup.driver.validate(setup.clients, setup.balancers, [M1]).values()
+    assert why == naming("exit status 1", tmp_path)
+    assert "s3cr3t" not in why
+
+
 def test_a_missing_program_is_reported(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "external", loadbalancer_command=("/no/such/program",))
-    with pytest.raises(StepError, match=r"/no/such/program.* not found"):
+    with pytest.raises(StepError, match=r"/no/such/program.* No such file"):
         serving(setup)
 
 
