@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drain.recipe import DRAIN
 from scaler.drain.steps.drain_nodes import DRAIN_NODES
 from scaler.drain.traffic.traffic import STOP_TRAFFIC
-from scaler.model.hooks import UNDO, BeforeAction
+from scaler.model.hooks import BeforeAction
 from scaler.model.plans.plan import StepSpec
 from scaler.nodes.hooks.steps import AFTER_DRAIN, BEFORE_DRAIN, HOOK_STEPS
 from scaler.nodes.write_inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
@@ -28,14 +28,12 @@ _ACTION_AFTER_STEP: dict[str, HookAction] = {
 
 def steps_for_action(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
-    hook_names = _names_of_hooks(cluster, action)
+    step = HOOK_STEPS[action]
     # Undo hooks run when this step is rolled back, so they need the step too.
-    undo_action = UNDO.get(action)
-    has_undo_hooks = undo_action is not None and bool(_names_of_hooks(cluster, undo_action))
-    needs_step = bool(hook_names) or has_undo_hooks
+    needs_step = any(_names_of_hooks(cluster, each) for each in step.actions)
     if not names or not needs_step:
         return ()
-    return (StepSpec(step=HOOK_STEPS[action].name, hosts=tuple(names), hooks=hook_names),)
+    return (StepSpec(step=step.name, hosts=tuple(names), hooks=_names_of_hooks(cluster, action)),)
 
 
 def around(

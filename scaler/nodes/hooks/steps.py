@@ -15,6 +15,7 @@ from scaler.errors import ScalerError
 from scaler.model.findings import Finding
 from scaler.model.hooks import UNDO
 from scaler.model.journal_facts import Fact, HookRan
+from scaler.model.plans import known_steps
 from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.redaction.known import SECRETS
 
@@ -54,6 +55,8 @@ class RunHooks(Step):
     def __init__(self, name: str, action: HookAction, *tags: Tag) -> None:
         self.name = name
         self.action = action
+        # A rollback of the step runs the hooks of the second one.
+        self.actions = (action, UNDO[action]) if action in UNDO else (action,)
         self.title = f"Run {action} hooks"
         self.words = action
         self.tags = (Tag.RUNS_HOOKS, *tags)
@@ -63,7 +66,7 @@ class RunHooks(Step):
         """Name each hook of the action and of its undo, without its arguments, which can have a token."""
         del plan
         lines = []
-        for action in (self.action, UNDO.get(self.action)):
+        for action in self.actions:
             lines += [
                 f"{action}: run hook {hook.name} ({hook.command[0]}) on this machine, for at most {hook.timeout} s."
                 for hook in settings.hooks
@@ -96,12 +99,14 @@ class HooksAfter(RunHooks, NoUndo):
 
 
 def check_programs(plan: AnyPlan, cluster: Cluster | CloudCluster) -> None:
-    """Raise InputError if the program of a hook in ``plan`` is missing."""
-    names: set[str] = set()
-    for step in plan.steps:
-        names.update(step.hooks)
+    """Raise InputError if the program of a hook is missing that ``plan`` runs, or its rollback."""
+    actions: set[str] = set()
+    for spec in plan.steps:
+        step = known_steps.get(spec.step)
+        if isinstance(step, RunHooks):
+            actions.update(step.actions)
     for hook in cluster.settings.hooks:
-        if hook.name in names:
+        if actions.intersection(hook.at):
             process.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)
 
 

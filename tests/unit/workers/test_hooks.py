@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -99,6 +100,14 @@ def test_a_failed_hook_after_is_unmet_and_the_next_one_runs(tmp_path: Path) -> N
     assert calls(tmp_path)[-1] == "after-remove n1"
 
 
+def test_the_advice_for_a_failed_hook_repeats_its_call(tmp_path: Path) -> None:
+    live = cluster_with(tmp_path, hook("cat >> calls; exit 1", "after-remove"))
+    (failure,) = host_plans.run(live, removal(live, "n1"), []).findings
+    subprocess.run(["sh", "-c", failure.fix.partition("then run: ")[2]], check=False)
+    first, second = requests(tmp_path)
+    assert first == second
+
+
 def test_a_hook_that_hangs_is_ended_with_its_children_and_not_started_again(tmp_path: Path) -> None:
     script = "(trap '' TERM; exec sleep 600) & echo $! >> pids; wait"
     live = cluster_with(tmp_path, hook(script, "before-remove", timeout=1))
@@ -146,12 +155,18 @@ def test_hostile_labels_reach_a_hook_as_data_and_the_terminal_as_text(tmp_path: 
     assert not (tmp_path / "pwned").exists()
 
 
-def test_a_missing_program_is_refused_before_any_change(tmp_path: Path) -> None:
-    live = cluster_with(tmp_path, {"name": "dns", "command": ["hooks/dns", "--token=x"], "at": ["after-remove"]})
+@pytest.mark.parametrize("action", ["after-remove", "undo-remove", "undo-drain"])
+def test_a_missing_program_is_refused_before_any_change(tmp_path: Path, action: str) -> None:
+    live = cluster_with(tmp_path, {"name": "dns", "command": ["hooks/dns", "--token=x"], "at": [action]})
     with pytest.raises(InputError) as refused:
         host_plans.run(live, removal(live, "n1"), [])
     assert refused.value.message == naming("dns", "hooks/dns")
     assert history.runs("prod") == []
+
+
+def test_the_missing_program_of_another_change_is_not_refused(tmp_path: Path) -> None:
+    live = cluster_with(tmp_path, {"name": "dns", "command": ["hooks/dns"], "at": ["after-add", "undo-add"]}, LOG)
+    assert host_plans.run(live, removal(live, "n1"), []).succeeded == ("n1",)
 
 
 class StopAfterInventory:
