@@ -18,28 +18,28 @@ def _may_serve(cluster: Cluster, host: Host) -> bool:
     return cluster.settings.peer_transfer and host.name not in cluster.control_plane
 
 
-def add_to_plan(cluster: Cluster, state: ClusterState | None, plan: Plan) -> Plan:
-    """Return ``plan`` with a worker for each architecture of the hosts that get a node's files.
+def add_to_plan(cluster: Cluster, state: ClusterState, plan: Plan) -> Plan:
+    """Return ``plan`` with a Ready worker for each architecture of the hosts that get a node's files.
 
-    The worker is Ready, if the ``state`` is known. The node that equals the worker model is preferred, then one with
-    the inventory's version of the kubelet that is not cordoned.
+    The node that equals the worker model is preferred, then one with the inventory's version of the kubelet that is
+    not cordoned.
     """
-    settings, nodes = cluster.settings, {node.name: node for node in state.nodes} if state else {}
+    settings, nodes = cluster.settings, {node.name: node for node in state.nodes if node.ready}
     compared, own = plan.from_model.compared if plan.from_model else "", {host.name for host in plan.hosts}
     receivers = [name for name in plan.hosts_of(Tag.ADDS_NODE, PREFETCH_HOSTS) if not plan.keeps_files(name)]
     wanted = {_arch(cluster, plan.host(name)) for name in receivers}
 
     def rank(host: Host) -> tuple[bool, ...]:
-        node = nodes.get(host.name)
-        other_version = bool(node and node.status.info.kubelet_version != f"v{settings.kubernetes_version}")
-        return host.name != compared, other_version, bool(node and node.spec.unschedulable)
+        node = nodes[host.name]
+        other_version = node.status.info.kubelet_version != f"v{settings.kubernetes_version}"
+        return host.name != compared, other_version, node.spec.unschedulable
 
     sources: dict[str, str] = {}
-    for host in sorted(cluster.workers, key=rank):
+    ready = [host for host in cluster.workers if host.name in nodes]
+    for host in sorted(ready, key=rank):
         if sources.keys() == wanted:
             break
-        ready = state is None or (host.name in nodes and nodes[host.name].ready)
-        if ready and host.name not in own and _arch(cluster, host) in wanted and _may_serve(cluster, host):
+        if host.name not in own and _arch(cluster, host) in wanted and _may_serve(cluster, host):
             sources.setdefault(_arch(cluster, host), host.name)
     return plan.model_copy(update={"file_sources": sources})
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients import kube
 from scaler.clients.ssh import host_script, on_each
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.model.findings import Finding
@@ -73,7 +74,9 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     present = [host.name for host in accepted if results[host.name] is True]
     left_out = [Finding.impact("host-left-out", f"left out: {why}", subject=name) for name, why in refused.items()]
     plan = recipe.plan(session.cluster, lacking, present=present, warnings=left_out)
-    return PrefetchPlan(file_sources.add_to_plan(session.cluster, None, plan), refused)
+    if lacking:
+        plan = file_sources.add_to_plan(session.cluster, kube.inspect(session.kube), plan)
+    return PrefetchPlan(plan, refused)
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

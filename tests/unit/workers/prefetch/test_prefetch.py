@@ -106,6 +106,12 @@ def test_an_unreachable_host_is_left_out_unless_no_other_is_left(live: FakeSessi
         prepared(live, {})
 
 
+def test_a_worker_that_is_not_ready_is_no_source(live: FakeSession) -> None:
+    assert prepared(live, {}).plan.file_sources == {"amd64": "w1"}
+    live.fakes.kube.of("Node")["w1"]["status"]["conditions"][0]["status"] = "Unknown"
+    assert prepared(live, {}).plan.file_sources == {}
+
+
 def test_the_description_names_each_file_and_the_cache(live: FakeSession) -> None:
     lines = "\n".join(STEP.describe(prepared(live, {}).plan, live.cluster.settings))
     assert f"Keep in {CACHE}: kubelet 1.20.2, kube-proxy 1.20.2" in lines
