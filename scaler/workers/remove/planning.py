@@ -12,7 +12,7 @@ from scaler.clients.ssh import on_each
 from scaler.drain.check import check_drain
 from scaler.drain.worker_backends.survey import SURVEY
 from scaler.engine import unknown_names
-from scaler.errors import InputError
+from scaler.errors import InputError, ScalerError
 from scaler.install.workers import route_warnings
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
@@ -20,7 +20,7 @@ from scaler.model.inventory import Cluster, Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.plans.step import DrainStep
 from scaler.model.state import MASTER_ROLES, ClusterState
-from scaler.model.summaries import host_list
+from scaler.model.summaries import host_list, without_name
 from scaler.nodes import networks
 from scaler.nodes.join.steps import kept_marks
 from scaler.nodes.leave.checks import must_be_lost, must_be_same
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.model.inventory import Cluster
-    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.plan import NodeEntries, Plan
     from scaler.model.power import PowerReading
     from scaler.model.state import ClusterState, Node
     from scaler.model.workload import Workload
@@ -99,6 +99,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
             *_warnings(cluster, state, hosts, dead=dead, joining=joining),
             *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),
             *route_warnings(entries, state, hosts),
+            *(_unreachable_peers(session, entries, leaving) if entries and leaving else ()),
         ],
         network=network.needs_leave_step,
         entries=entries,
@@ -190,6 +191,17 @@ def _lost_warning(host: Host, reading: PowerReading | None) -> Finding:
     return Finding.impact("treated-as-lost", f"{host.name} is treated as permanently lost: {why}")
 
 
+def _unreachable_peers(session: Session, entries: NodeEntries, leaving: Sequence[str]) -> Iterator[Finding]:
+    """Yield the hosts with ``entries`` that cannot be changed; the run reuses the connections to the others."""
+    names = {*entries.names_on, *entries.routes_on}
+    peers = [host for name, host in session.cluster.hosts().items() if name in names]
+    for name, result in on_each(peers, lambda host: session.ssh.run(host, ["true"])).items():
+        if isinstance(result, ScalerError):
+            why = without_name(name, result.message)
+            message = f"it keeps the name or route of {host_list(leaving)} while it is unreachable: {why}"
+            yield Finding.impact("peer-unreachable", message, subject=name)
+
+
 def _warnings(
     cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool, joining: bool
 ) -> Iterator[Finding]:
@@ -205,7 +217,7 @@ def _warnings(
             yield Finding.note("stays-balancer", "it stays a load balancer", subject=host.name)
     leaving = {host.name for host in hosts}
     if leaving and not joining and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
-        message = "no node is left that takes pods: evicted pods stay Pending until there is one"
+        message = "no node is left that takes pods without tolerations: such pods stay Pending until there is one"
         yield Finding.impact("no-node-left", message)
 
 

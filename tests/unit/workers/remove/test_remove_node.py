@@ -9,8 +9,9 @@ from scaler.clients import kube
 from scaler.clients.kube import resources
 from scaler.clients.ssh import HostKeyError, LoginError
 from scaler.errors import InputError, PreflightError, UnreachableError
+from scaler.install.workers import TemplateWorkers
 from scaler.model.drain import Drain
-from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.plan import NodeEntries, RecordedIdentity
 from scaler.model.plans.pods import Fate
 from scaler.workers.remove.planning import choose, prepare
 from tests.fakes import context
@@ -199,6 +200,25 @@ def test_the_last_node_that_takes_pods_is_warned_of(live: FakeSession) -> None:
     assert prepared(live, "n1", "n2").warnings == ()
     (warning,) = prepared(live, "n1", "n2", "w1").warnings
     assert "no node is left that takes pods" in str(warning)
+
+
+def test_pods_that_tolerate_the_taint_of_the_last_node_are_not_called_pending(live: FakeSession) -> None:
+    live.fakes.kube.of("Node")["m1"]["spec"]["taints"] = [{"key": "x", "effect": "NoSchedule"}]
+    (warning,) = prepared(live, "n1", "n2", "w1").warnings
+    assert warning.message == naming("without tolerations")
+    assert "evicted pods" not in warning.message
+
+
+@pytest.mark.parametrize("entries", [NodeEntries(routes_on=("m1", "n2", "w1")), NodeEntries(names_on=("n2", "w1"))])
+def test_the_plan_names_a_host_that_is_off_and_would_keep_its_entries(
+    live: FakeSession, monkeypatch: pytest.MonkeyPatch, entries: NodeEntries
+) -> None:
+    monkeypatch.setattr(TemplateWorkers, "entries_to_remove", lambda *_: entries)
+    assert prepared(live, "n1").warnings == ()
+    live.fakes.ssh.machines["n2"].unreachable = True
+    (warning,) = prepared(live, "n1").warnings
+    assert (warning.subject, warning.is_impact) == ("n2", True)
+    assert warning.message == naming("route", "n1", "SSH")
 
 
 def test_a_host_is_lost_if_it_is_unreachable_and_its_node_is_not_ready(live: FakeSession) -> None:
