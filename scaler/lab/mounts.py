@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Collection, Iterator, Sequence
 
 _PROC = Path("/proc")
 
@@ -21,10 +21,12 @@ def read_mounts(process: Path = _PROC / "self") -> Iterator[tuple[Path, str]]:
 
 
 def holders(directory: Path, loops: Collection[str]) -> list[str]:
-    """Describe the processes that use ``directory`` or its ``loops``, and one of each mount namespace that has them."""
+    """Describe the processes that use ``directory`` or its ``loops``, and the other mount namespaces that have them."""
     devices = {f"/dev/{name}" for name in loops}
     namespaces = {(_PROC / "self/ns/mnt").readlink()}
-    users, mounters = [], []
+    users = []
+    # By mount point: one process of each namespace.
+    mounters: dict[Path, list[str]] = {}
     for process in sorted(_PROC.glob("[0-9]*"), key=lambda path: int(path.name)):
         # A process may end while it is read.
         with suppress(OSError):
@@ -38,9 +40,15 @@ def holders(directory: Path, loops: Collection[str]) -> list[str]:
             namespaces.add(namespace)
             for point, source in read_mounts(process):
                 if point.is_relative_to(directory) or source in devices:
-                    mounters.append(f"{title} has {point} mounted in another mount namespace")
+                    mounters.setdefault(point, []).append(title)
                     break
-    return users + mounters
+    return users + [_describe_mounters(point, titles) for point, titles in mounters.items()]
+
+
+def _describe_mounters(point: Path, titles: Sequence[str]) -> str:
+    first, *others = titles
+    more = f", and so have processes in {len(others)} more" if others else ""
+    return f"{first} has {point} mounted in another mount namespace{more}"
 
 
 def _open_paths(process: Path) -> Iterator[Path]:
