@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import csv
 import hashlib
 import io
@@ -11,6 +12,7 @@ import threading
 from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, cast
 
 import yaml
@@ -67,7 +69,8 @@ _VIP_EVENTS = {
     "vip.start_forwarding": "send on",
     "vip.stop_forwarding": "send nothing on",
 }
-_CACHE: dict[str, Path] = {}
+# The CAs of the first test; the directory is deleted when the process ends.
+_CACHE: dict[str, TemporaryDirectory[str]] = {}
 
 
 @lru_cache
@@ -287,14 +290,13 @@ class FakeControlPlane:
         """Make the authorities once for all tests; the administrator's kubeconfig is of theirs."""
         target = self.settings.pki_dir
         self.settings.admin_kubeconfig.unlink()
-        if "pki" in _CACHE and _CACHE["pki"].exists():
-            shutil.copytree(_CACHE["pki"], target)
+        if "pki" in _CACHE:
+            shutil.copytree(_CACHE["pki"].name, target)
         CREATE_PKI.apply(self.context, [])
         if "pki" not in _CACHE:
-            import tempfile  # noqa: PLC0415
-
-            _CACHE["pki"] = Path(tempfile.mkdtemp(prefix="scaler-test-pki-")) / "pki"
-            shutil.copytree(target, _CACHE["pki"])
+            _CACHE["pki"] = TemporaryDirectory(prefix="scaler-test-pki-")
+            shutil.copytree(target, _CACHE["pki"].name, dirs_exist_ok=True)
+            atexit.register(_CACHE["pki"].cleanup)
 
     def _wire(self) -> None:
         fakes = self.fakes
