@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from scaler.drain.recipe import DRAIN
 from scaler.drain.steps.drain_nodes import DRAIN_NODES
 from scaler.drain.traffic.traffic import STOP_TRAFFIC
-from scaler.model.hooks import BeforeAction
 from scaler.model.plans.plan import StepSpec
 from scaler.nodes.hooks.steps import AFTER_DRAIN, BEFORE_DRAIN, HOOK_STEPS
 from scaler.nodes.write_inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
@@ -15,7 +14,7 @@ from scaler.nodes.write_inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.model.hooks import HookAction
+    from scaler.model.hooks import BeforeAction, HookAction
     from scaler.model.inventory import Cluster
 
 DRAIN_WITH_HOOKS = (BEFORE_DRAIN, *DRAIN, AFTER_DRAIN)

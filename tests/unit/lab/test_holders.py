@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-import pytest
+lazy import pytest
 
 from scaler.lab import mounts
 from tests.messages import naming
