@@ -69,6 +69,7 @@ def run_smoke_tests(
     # A peer is another node that runs a test pod, as the other end of the network checks.
     peers = choose_peers(context.kube, names, existing, least_preferred, hosts)
     context.warn(*peers.faulty.values())
+    follows_outage = context.kube.outages.catch_up_seconds() > 0
     try:
         dns_caches = dns.wait_for_caches(context.kube, context.clock, names)
         run_checks = partial(_run_checks, context, names, peers, existing, dns_caches)
@@ -77,7 +78,7 @@ def run_smoke_tests(
         _leave_untested_or_raise(context, names, e)
         return {}
 
-    results = _repeat_if_api_was_lost(context, results, run_checks)
+    results = _repeat_if_api_was_lost(context, results, run_checks, follows_outage=follows_outage)
     results = [_tolerate_blocked_addresses_on_master(context, result) for result in results]
     results = [_without_repeated_problems(result) for result in results]
     results = [_with_dns_cache_state(result, dns_caches.get(result.node)) for result in results]
@@ -106,15 +107,21 @@ def _leave_untested_or_raise(context: RunContext, names: Sequence[str], error: S
 
 
 def _repeat_if_api_was_lost(
-    context: RunContext, results: list[NodeResult], run_checks: Callable[[], list[NodeResult]]
+    context: RunContext, results: list[NodeResult], run_checks: Callable[[], list[NodeResult]], *, follows_outage: bool
 ) -> list[NodeResult]:
-    """Give a second try to the nodes that failed only because the API server did not answer.
+    """Give a second try to the nodes that may have failed only because the API server did not answer.
 
-    A VIP that moves, or an API server that restarts, ends the connections of the checks.
+    A VIP that moves, or an API server that restarts, ends the connections of the checks. If the first try
+    ``follows_outage``, kube-proxy may not have known the test's Service yet.
     """
-    interrupted_nodes = {result.node for result in results if _only_lost_the_api(result)}
+    interrupted_nodes = {
+        result.node for result in results if _only_lost_the_api(result) or (follows_outage and result.failed)
+    }
     if not interrupted_nodes:
         return results
+    if seconds := context.kube.outages.catch_up_seconds():
+        context.say(f"the API was down; waiting {seconds:.0f} s for kube-proxy to catch up")
+        context.clock.sleep(seconds)
     context.say("the API server did not answer: repeating the smoke tests")
     try:
         second_results = run_checks()

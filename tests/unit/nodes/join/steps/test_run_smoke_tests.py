@@ -73,6 +73,27 @@ def test_the_tests_are_repeated_once_if_the_connection_to_the_api_is_lost(
     assert (calls.count("n2"), namespaces(fakes)) == (2, set())
 
 
+@pytest.mark.parametrize(("recovers", "failed"), [(True, []), (False, ["n2"])])
+def test_a_node_fails_only_after_kube_proxy_has_caught_up_with_an_outage(
+    fakes: Fakes, failed: list[str], *, recovers: bool
+) -> None:
+    outages = fakes.kube.outages
+    outages.note_outage(20)
+
+    def answer(node: str, script: str) -> str:
+        is_current = recovers and not outages.catch_up_seconds()
+        return all_well(node, script) if is_current else without("service-answers")(node, script)
+
+    fakes.kube.pod_answers = answer
+    assert list(STEP.apply(fakes.context, fakes.hosts)) == failed
+
+
+def test_tests_that_pass_after_an_outage_do_not_wait_for_kube_proxy(fakes: Fakes) -> None:
+    fakes.kube.outages.note_outage(20)
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.kube.outages.catch_up_seconds()
+
+
 @pytest.mark.parametrize("kind", ["Namespace", "Service", "Pod"])
 def test_nodes_stay_untested_if_the_api_stays_away_while_objects_are_created(fakes: Fakes, kind: str) -> None:
     def refuse(request: Request) -> str:
