@@ -62,7 +62,8 @@ def version() -> None:
 def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bash, zsh or fish.")]) -> None:
     """Print the completion script for a shell.
 
-    It completes commands, options, and the names of clusters, hosts, pools, jobs and runs.
+    It completes commands, options, and the names of clusters, hosts, pools, jobs and runs. To add it to your shell's
+    files in one step, run scaler --install-completion.
     """
     script = get_completion_script(prog_name="scaler", complete_var="_SCALER_COMPLETE", shell=shell)
     typer.echo(script + (_AUTOLOADED if shell is Shell.zsh else ""))

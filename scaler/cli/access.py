@@ -12,6 +12,7 @@ import typer
 lazy from pydantic import SecretStr
 
 from scaler.cli import host_keys, names
+from scaler.cli.help_page import Heading
 from scaler.cli.options import ClusterFlags, Format, JumpHosts, JumpKey, SshConfig
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError, PreflightError
@@ -81,8 +82,11 @@ def trust(
 ) -> None:
     """Add the SSH keys of hosts to known_hosts, or show them.
 
-    scaler connects only to hosts whose key is in that file of the cluster. Keys are added after a prompt,
-    by fingerprint, or from another known_hosts.
+    scaler connects only to hosts whose key is in that file of the cluster. Keys are added after a prompt, by
+    fingerprint, or from another known_hosts. The last two also replace a host's older key.
+
+    Exit code 0: the keys are shown or added. 2: no key was found for some hosts. 3: the file has no key for any of the
+    hosts. 7: no host presents a key. 8: a key does not match its fingerprint, and nothing was changed.
     """
     with reporting("trust", flags.output) as report:
         if fingerprint and (known_hosts or not host):
@@ -134,7 +138,7 @@ def kubeconfig(
     Its certificates and keys are in it, so it works on another machine, and gives full access to the cluster. Its
     context has the cluster's name. Nothing is contacted, and no file is overwritten.
 
-    Exit code 0: printed or written. 3: there is no kubeconfig, or the file exists with other content.
+    Exit code 0: it is printed or written. 3: there is no kubeconfig, or the file exists with other content.
     """
     with reporting("kubeconfig", flags.output) as report:
         found, warnings = app_kubeconfig.export(sessions.read_any(flags.cluster))
@@ -179,38 +183,40 @@ def adopt(
     ] = "",
     directory: Annotated[
         Path | None,
-        typer.Option(
+        Heading.MORE.option(
             help="The inventory's directory, if --name is the cluster's name.", show_default="inventories/NAME"
         ),
     ] = None,
     user: Annotated[
         str | None, typer.Option(help="SSH user on all hosts: root, or one with sudo.", show_default="root")
     ] = None,
-    port: Annotated[int | None, typer.Option(help="SSH port of all hosts.", show_default="22")] = None,
+    port: Annotated[int | None, Heading.SSH.option(help="SSH port of all hosts.", show_default="22")] = None,
     key: Annotated[Path | None, typer.Option(help="SSH private key for all hosts.")] = None,
     jump: JumpHosts = "",
     jump_key: JumpKey = None,
     ssh_config: SshConfig = "",
-    ask_pass: Annotated[bool, typer.Option("--ask-pass", help="Prompt for the SSH password; it is not saved.")] = False,
+    ask_pass: Annotated[
+        bool, Heading.SSH.option("--ask-pass", help="Prompt for the SSH password; it is not saved.")
+    ] = False,
     ask_become_pass: Annotated[
-        bool, typer.Option("--ask-become-pass", help="Prompt for the sudo password; it is not saved.")
+        bool, Heading.SSH.option("--ask-become-pass", help="Prompt for the sudo password; it is not saved.")
     ] = False,
     known_hosts: Annotated[
         Path | None,
-        typer.Option(
+        Heading.SSH.option(
             help="File with SSH host keys that you trust, also of hosts that join later; others need your "
             "confirmation. Without it, ~/.ssh/known_hosts is used for the present hosts."
         ),
     ] = None,
     refresh: Annotated[
         bool,
-        typer.Option(
+        Heading.MORE.option(
             "--refresh", help="Compare an existing inventory with its cluster, and add what the other options name."
         ),
     ] = False,
     reference: Annotated[
         str,
-        typer.Option(
+        Heading.MORE.option(
             metavar="NODE",
             help="The worker that new ones are to be like. With --refresh its model replaces the stored one.",
             show_default="the one that most workers equal",
@@ -218,11 +224,13 @@ def adopt(
     ] = "",
     loadbalancer: Annotated[
         list[str] | None,
-        typer.Option(metavar="ADDRESS", help="A host outside the cluster with HAProxy or nginx for it; name each one."),
+        Heading.MORE.option(
+            metavar="ADDRESS", help="A host outside the cluster with HAProxy or nginx for it; name each one."
+        ),
     ] = None,
     ssh_address: Annotated[
         list[str] | None,
-        typer.Option(
+        Heading.SSH.option(
             metavar="NODE=ADDRESS",
             help="The address or DNS name for SSH of a host, given by its Node's name or its address in the cluster; "
             "name each one that is not found.",
@@ -233,38 +241,52 @@ def adopt(
     ] = False,
     with_secrets: Annotated[
         bool,
-        typer.Option(
+        Heading.MORE.option(
             "--with-secrets", help="Copy the workers' files with a key, token or password into the worker model."
         ),
     ] = False,
     kubeconfig: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="An administrator's kubeconfig on this machine, if the master has none."),
+        Heading.MORE.option(
+            metavar="FILE", help="An administrator's kubeconfig on this machine, if the master has none."
+        ),
     ] = None,
     installer_inventory: Annotated[
         Path | None,
-        typer.Option(
+        Heading.MORE.option(
             metavar="FILE",
             help="The inventory file of kubeasz or kubespray; scaler uses its load balancers, and keeps it up to date.",
         ),
     ] = None,
     trust_host_keys: Annotated[
-        bool, typer.Option("--trust-host-keys", help="Trust every unknown SSH host key without a prompt.")
+        bool, Heading.RISKS.option("--trust-host-keys", help="Trust every unknown SSH host key without a prompt.")
     ] = False,
     yes: Annotated[
-        bool, typer.Option("--yes", "-y", help="Do not prompt: an unknown SSH host key is then an error.")
+        bool, Heading.SCRIPTS.option("--yes", "-y", help="Do not prompt: an unknown SSH host key is then an error.")
     ] = False,
     output: Format = Output.text,
 ) -> None:
-    """Read a cluster that scaler did not build, so that scaler can change it.
+    """Read a running cluster, so that scaler can change it.
 
-    Nothing is changed on its hosts. With your own inventory, hosts and logins come from there, and scaler adds only
-    scaler.yml and the directory .scaler beside it. Otherwise scaler finds the hosts through one master, and writes a
-    new inventory. Both get the cluster's variables, SSH host keys, an administrator's kubeconfig, the digests of the
-    binaries in use, and the model from which add-node builds workers.
+    Nothing is changed on its hosts. With your own Ansible inventory, hosts and logins come from there, and scaler adds
+    only scaler.yml and the directory .scaler beside it. Otherwise scaler finds the hosts through one master, and writes
+    a new inventory.
 
-    Exit code 0: written, or no difference. 2: written, but --with-keys did not find a key. 3: the directory exists.
-    4: differences, or the cluster cannot be adopted.
+    Details:
+    scaler stores the cluster's variables, SSH host keys, an administrator's kubeconfig, the digests of the binaries in
+    use, and the model from which add-node builds workers.
+
+    Details:
+    Without a terminal, each password is one line of standard input, the SSH password first. With --trust-host-keys, the
+    passwords are also sent to hosts with unknown keys.
+
+    Details:
+    With --refresh, the options for the login apply only to this command. --reference and --kubeconfig replace the
+    stored files and keep the old ones. --with-keys, --with-secrets and --known-hosts copy what the inventory lacks.
+
+    Exit code 0: the inventory is written, or --refresh found no difference. 2: it is written, but --with-keys did not
+    find a key. 3: the directory exists, or an SSH host key is unknown and scaler cannot prompt. 4: the cluster cannot
+    be adopted, or --refresh found differences.
     """
     with reporting("adopt", output) as report:
         if address and refresh:

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from scaler.cli.help_page import Heading
 from scaler.cli.options import AllowEven, BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError, ScalerError
@@ -41,7 +42,7 @@ def apply(
     allow_even: AllowEven = False,
     allow_outdated: Annotated[
         bool,
-        typer.Option("--allow-outdated", help="Apply an inventory that is uncommitted, or may be out of date."),
+        Heading.RISKS.option("--allow-outdated", help="Apply an inventory that is uncommitted, or may be out of date."),
     ] = False,
     drain_flags: BasicDrainFlags,
     flags: ChangeFlags,
@@ -49,16 +50,27 @@ def apply(
     """Make the cluster match its inventory.
 
     Edit the inventory first: change variables, list new hosts in their groups, and move hosts that should leave to
-    standby. One plan then shows all rounds: the settings of running hosts, then new load balancers, etcd members,
-    masters and workers, then with --prune the removals. A Node that the inventory does not have is never removed. After
-    a failure or an interruption, the same command continues.
+    standby. One plan then shows all rounds: the settings of running hosts, the new hosts, and with --prune the
+    removals. A Node that the inventory lacks is never removed. After a failure or an interruption, the same command
+    continues.
 
+    Scripts:
     --yes needs a clean checkout whose history has the inventory that was applied last, or without git the directory
-    that applied it. Otherwise the exit code is 3: pull and commit, confirm at the prompt, or use --allow-outdated.
+    that applied it. --commit makes one commit after the last round, with your edits of the files that git tracks.
 
-    Exit code 0: done, or nothing to do. 2: some hosts have failed, or were left out, for example because they are down
-    or a file was changed by hand. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
-    32: --check found a difference.
+    Details:
+    Each round is a run of its own, and the first failure stops the rest. The round for settings cannot be rolled back:
+    revert the inventory, and apply it again.
+
+    Details:
+    Work that needs a host which is down is left out; if that is an addition, no removal begins. Only a worker can
+    change its role directly, to master. Move any other host to standby and prune it first. A host on standby loses the
+    variables of its former group, so set its login for the host or for all hosts.
+
+    Exit code 0: the inventory is applied, or there was nothing to do. 2: some hosts have failed or were left out, for
+    example because they are down or a file was changed by hand. 3: the inventory may be out of date; pull and commit,
+    confirm at the prompt, or use --allow-outdated. 4: a check failed, and nothing was changed. 5: the change is unsafe.
+    9: a step failed. 32: --check found a difference, or could not read a host.
     """
     with changing("apply", replace(flags, plan=flags.plan or check)) as command:
         if check and (flags.expect or flags.commit):

@@ -10,6 +10,7 @@ lazy from datetime import UTC, datetime
 import typer
 
 from scaler.cli.flag_groups import Without
+from scaler.cli.help_page import Heading
 from scaler.cli.options import AllowUntested, BasicDrainFlags, ClusterFlags, DrainFlags, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
@@ -35,11 +36,11 @@ class _ServerFlags:
     key: Annotated[Path | None, typer.Option(help="Its private key, PEM.")] = None
     client_ca: Annotated[Path | None, typer.Option("--client-ca", help="CA of the client certificates, PEM.")] = None
     insecure_loopback: Annotated[
-        bool, typer.Option("--insecure-loopback", help="Serve without TLS, on 127.0.0.1 or ::1 only.")
+        bool, Heading.RISKS.option("--insecure-loopback", help="Serve without TLS, on 127.0.0.1 or ::1 only.")
     ] = False
     metrics_listen: Annotated[
         str,
-        typer.Option(
+        Heading.MORE.option(
             "--metrics-listen", metavar="ADDRESS:PORT", help="Address for metrics and health checks; none by default."
         ),
     ] = ""
@@ -60,10 +61,14 @@ def serve(
 ) -> None:
     """Serve the provider until it gets a signal.
 
-    The Cluster Autoscaler calls it as its cloud provider externalgrpc, to add and remove nodes.
+    The Cluster Autoscaler calls it as its cloud provider externalgrpc, to add and remove nodes. After SIGTERM or
+    SIGINT, a run stops after its current step; a second signal aborts it.
 
-    Exit code 0: stopped cleanly by a signal. 3: an option, a certificate or the inventory is wrong. 6: another server
-    of the cluster runs on this machine.
+    Drain options:
+    The options for drains apply to the pods that the Cluster Autoscaler has left on a node.
+
+    Exit code 0: a signal stopped the server. 3: an option, a certificate, the state file or the inventory is wrong, or
+    the extra autoscaler is not installed. 6: another server of the cluster runs on this machine.
     """
     with reporting("autoscaler serve", flags.output) as report:
         how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
@@ -84,7 +89,9 @@ def install(
     *,
     server_flags: _ServerFlags,
     drain_flags: _DrainFlags,
-    user: Annotated[str, typer.Option("--as", metavar="USER", help="User that runs the service.")] = "",
+    user: Annotated[
+        str, typer.Option("--as", metavar="USER", help="The user that runs the service, by default you.")
+    ] = "",
     directory: Annotated[Path, typer.Option(help="Directory of the systemd units.")] = Path("/etc/systemd/system"),
     now: Annotated[bool, typer.Option("--now", help="Enable and start the service.")] = False,
     allow_untested: AllowUntested = False,
@@ -93,9 +100,11 @@ def install(
 ) -> None:
     """Install the provider as a systemd service.
 
-    The service is hardened. The settings for the Cluster Autoscaler are printed.
+    scaler writes the hardened unit scaler-autoscaler-CLUSTER.service, and prints the settings for the Cluster
+    Autoscaler. With --plan, it prints the unit instead of writing it.
 
-    Exit code 0: it is written. 3: an option, a certificate or the inventory is wrong.
+    Exit code 0: the unit is written. 1: systemd did not start the service. 3: an option, a certificate or the inventory
+    is wrong, or the unit cannot be written.
     """
     with reporting("autoscaler install", flags.output) as report:
         how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
@@ -121,7 +130,7 @@ def certificates(
 ) -> None:
     """Create the certificates for server and autoscaler.
 
-    An existing CA is kept, and created if there is none.
+    scaler creates a CA unless the directory has one, and issues server.crt and client.crt for one year.
 
     Exit code 0: they are written. 3: the directory, or the CA in it, is wrong.
     """

@@ -12,7 +12,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
-from scaler.cli.options import BasicChangeFlags, ClusterFlags, command_group
+from scaler.cli.options import AllowRuntimeRestart, BasicChangeFlags, ClusterFlags, command_group
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
@@ -41,11 +41,7 @@ _RENEW = """Examples:
 
 scaler certs renew --cluster prod --plan
 
-scaler certs renew --cluster prod
-
-scaler certs renew n7 --cluster prod --all
-
-scaler certs renew --cluster prod --ca"""
+scaler certs renew n7 --cluster prod --all"""
 # The life of a CA.
 _LONGEST_DAYS = 3650
 
@@ -61,12 +57,13 @@ def list_certificates(
     ] = False,
     flags: ClusterFlags,
 ) -> None:
-    """List the cluster's certificates with their ends.
+    """List the cluster's certificates with their expiry dates.
 
-    Read the files that the components name, the administrator's kubeconfig and pki_dir, and what etcd, API servers and
-    kubelets show in a handshake. Only SSH is needed, not the API. Nothing is changed.
+    scaler reads the files that the components name, the administrator's kubeconfig and pki_dir, and the certificates
+    that etcd, API servers and kubelets serve. It needs SSH but not the API, and changes nothing.
 
-    Exit code 0: none has expired. 4: one has. 2: a host was not read.
+    Exit code 0: no certificate has expired. 2: a host could not be read. 4: a certificate has expired. 7: no host could
+    be read.
     """
     with reporting("certs list", flags.output, verbose=verbose) as report:
         with sessions.opened(sessions.read_cluster(flags.cluster)) as session:
@@ -79,29 +76,34 @@ def list_certificates(
 def renew(
     *,
     hosts: Hosts = None,
-    within: Annotated[str, typer.Option(metavar="DURATION", help="Renew what ends within this time.")] = "90d",
+    within: Annotated[str, typer.Option(metavar="DURATION", help="Renew what expires within this time.")] = "90d",
     everything: Annotated[
         bool, typer.Option("--all", help="Renew all certificates, also those that do not expire soon.")
     ] = False,
     ca: Annotated[
-        bool, typer.Option("--ca", help="Also sign CAs again, with the same key, that end within a year.")
-    ] = False,
-    allow_runtime_restart: Annotated[
         bool,
-        typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
+        typer.Option(
+            "--ca",
+            help="Also sign CAs again, with the same key, if they expire within a year or --within.",
+        ),
     ] = False,
+    allow_runtime_restart: AllowRuntimeRestart = False,
     flags: BasicChangeFlags,
 ) -> None:
     """Renew certificates, also when they have expired.
 
-    Each keeps its key, subject, names and usages. It lasts a year, or keeps its end if that is later, and never
-    outlasts its CA. Masters restart one at a time, out of the load balancer, and workers in batches; pods keep running.
-    A host that is off blocks no other.
+    Masters restart one at a time, and workers in batches; pods keep running. If the API is down because certificates
+    have expired, the command recovers the cluster over SSH.
 
-    If certificates have expired and the API does not answer, this command recovers the cluster over SSH.
+    Details:
+    A certificate keeps its key, subject, names and usages. It lasts a year, or keeps its expiry date if that is later,
+    and never outlasts its CA. The certificates on this machine are included when they are due; --all renews them only
+    if you name no host. With --all, --ca signs every CA again.
 
-    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate had to be left, or a host
-    was not read.
+    Exit code 0: all that is due is renewed, or nothing is due. 2: a certificate was not renewed, or a host could not be
+    read. 4: a clock is wrong, or the renewal would not bring the API back. 5: a copy of a CA cannot be replaced, a
+    container runtime would restart, or etcd would lose its quorum. 7: no master answers, or the API is down although
+    nothing has expired. 9: a step failed.
     """
     with changing("certs renew", flags) as command:
         seconds = of_option("--within", within)
@@ -129,8 +131,10 @@ def approve_requests(
 ) -> None:
     """Approve the kubelets' pending requests for serving certificates.
 
-    Kubernetes never approves them, and without a valid certificate kubectl logs and exec fail on a node. A request is
-    approved only if it comes from a node of the inventory, and has exactly that node's name and address.
+    Kubernetes does not approve them itself, and without a valid certificate kubectl logs and exec fail on a node. A
+    request is approved only if it comes from a node of the inventory, and has exactly that node's name and address.
+
+    Exit code 0: the valid requests are approved; others may stay pending. 7: the API does not answer.
     """
     with changing("certs approve", replace(flags, verbose=verbose)) as command:
         with sessions.opened_with_failover(sessions.read_cluster(flags.cluster)) as session:

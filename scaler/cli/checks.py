@@ -44,7 +44,10 @@ WithLoadBalancer = Annotated[
     bool, typer.Option("--with-load-balancer", help="Also create a Service of type LoadBalancer, which can cost money.")
 ]
 Outside = Annotated[
-    list[str], typer.Option("--outside", metavar="NAME", help="A name outside of the cluster that pods can resolve.")
+    list[str],
+    typer.Option(
+        "--outside", metavar="NAME", help="A name outside of the cluster that pods can resolve; may be repeated."
+    ),
 ]
 Timeout = Annotated[
     float | None,
@@ -75,11 +78,12 @@ def verify(
     timeout: Timeout = None,
     flags: ClusterFlags,
 ) -> None:
-    """Test that nodes run workload.
+    """Test that nodes can run workloads.
 
-    The tests cover pods, probes, limits, Services, network, DNS and policies. All test objects are deleted afterwards.
+    The tests cover pods, probes, limits, Services, network, DNS and policies. The test objects are deleted afterwards.
 
-    Exit code 0: all checks passed or do not apply. 2: a required check did not run. 4: a check failed.
+    Exit code 0: all checks passed or do not apply. 1: the test objects could not be deleted, or no other node can run a
+    test pod. 2: a required check did not run. 4: a check failed, or a node is not Ready.
     """
     with reporting("verify", flags.output) as report:
         wanted = verification.Wanted(
@@ -124,10 +128,11 @@ def lint(
 ) -> None:
     """Find errors in the configuration of components.
 
-    Read units and configuration files, and report what is wrong, and what breaks with the next minor version. Nothing
-    is changed.
+    scaler reads units and configuration files, and reports what is wrong, and what breaks with the next minor version.
+    The latter changes the exit code only with --for. Nothing is changed.
 
-    Exit code 0: no errors. 4: a setting prevents a component from starting, or has no effect. 2: a host was not read.
+    Exit code 0: no errors were found. 2: no errors were found, but a host could not be read. 4: a setting prevents a
+    component from starting, or has no effect. 7: no host could be read.
     """
     with reporting("lint", output) as report:
         service.must_know_target(target)

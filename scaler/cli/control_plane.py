@@ -52,11 +52,7 @@ _ADD_MASTER = """Examples:
 
 scaler add-master m2 m3 --cluster prod --plan
 
-scaler add-master m2 m3 --cluster prod
-
-scaler add-master m2 m3 --vip 10.0.0.10 --cluster prod
-
-scaler add-master 10.0.0.12 --name m2 --cluster prod --allow-even --yes"""
+scaler add-master m2=10.0.0.12 m3=10.0.0.13 --vip 10.0.0.10 --cluster prod"""
 _REMOVE_MASTER = """Examples:
 
 scaler remove-master m3 --cluster prod --allow-even --plan
@@ -102,13 +98,21 @@ def add_master(
     """Add masters to a cluster.
 
     To go from one master to three, give both hosts. With --vip, --loadbalancers or --address, the nodes are then moved
-    to that endpoint. No write fails meanwhile, unless the only etcd member needs TLS first: the API is then away for
-    some seconds. Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
+    to that endpoint. The API stays available, unless the only etcd member needs TLS first: then it is down for some
+    seconds.
 
-    A worker is drained first. For a host that is a master already, repair its Node, the load balancers' backends and
-    the API servers' --etcd-servers. On TKE, HOST is the ID of an existing server: its system disk is erased.
+    Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
 
-    Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    Managed clusters:
+    Only TKE supports this command. HOST is then the ID of an existing server, and its system disk is erased.
+
+    Details:
+    A host on standby is installed, and a worker is drained and promoted. For a host that is a master already, scaler
+    repairs its Node, the backends of the load balancers, and the API servers' --etcd-servers.
+
+    Exit code 0: all hosts are masters. 2: only some are, or a part is not done, like the restart of the only API
+    server. 4: a host or the cluster failed preflight. 5: the change is unsafe. 9: a step failed, and no host became a
+    master.
     """
     with changing("add-master", flags) as command:
         # A "managed" cluster is run by a cloud provider; for any other cluster, the result is None.
@@ -161,10 +165,12 @@ def remove_master(
 ) -> None:
     """Remove masters from a cluster.
 
-    No write fails meanwhile. The last master is never removed, nor one that etcd needs for its quorum. Until its
-    member is removed, a failure is rolled back; afterwards, run the same command again to continue.
+    The API stays available. The last master is never removed, nor one that etcd needs for its quorum. Until its etcd
+    member is removed, a failure is rolled back; afterwards, run the same command again.
 
-    Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    Exit code 0: all masters are removed, now or by an earlier run. 2: only some are removed, or a part is not done. 4:
+    a pod needs a drain option, a host does not answer, or it answers despite --dead; nothing was changed. 5: the change
+    is unsafe, for example because nodes use the master directly. 9: a step failed.
     """
     with changing("remove-master", flags) as command:
         drain = drain_flags.to_drain()
@@ -192,10 +198,11 @@ def replace_master(
 ) -> None:
     """Replace a master, for example a permanently lost one.
 
-    With --dead the old master is removed first, and its host is not reset. Without it the new master serves before the
-    old one is removed.
+    The new master serves before the old one is removed. With --dead, the old one is removed first, because etcd accepts
+    no new member while another is down.
 
-    Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    Exit code 0: the master is replaced. 2: a part is not done. 4: a check failed. 5: the change is unsafe. 9: a step
+    failed.
     """
     with changing("replace-master", flags) as command:
         drain = drain_flags.to_drain()
@@ -214,13 +221,14 @@ def add_etcd(
     allow_even: AllowEven = False,
     flags: Annotated[ChangeFlags, Without("allow_untested")],
 ) -> None:
-    """Add members to an etcd cluster, one at a time.
+    """Add members to an external etcd, one at a time.
 
-    Until the host becomes a voting member, a failure is rolled back; afterwards, run the same command again to
-    continue. Where etcd runs on the masters, use scaler add-master. For a host that is a member already, repair the
-    API servers' --etcd-servers.
+    A host of the inventory must be in the group standby or etcd. For a host that is a member already, scaler repairs
+    the API servers' --etcd-servers. Until a host votes, a failure is rolled back; afterwards, run the same command
+    again.
 
-    Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    Exit code 0: all hosts are members. 2: only some are, or a part is not done. 3: etcd runs on the masters, so use
+    add-master. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     with changing("add-etcd", flags) as command:
         given = host_flags.parse_hosts(hosts)
@@ -236,12 +244,12 @@ def add_etcd(
 def remove_etcd(
     *, nodes: Nodes, allow_even: AllowEven = False, dead: Dead = False, flags: InventoryChangeFlags
 ) -> None:
-    """Remove members from an etcd cluster, one at a time.
+    """Remove members from an external etcd, one at a time.
 
-    The last member is never removed, nor one that etcd needs for its quorum. Where etcd runs on the masters, use scaler
-    remove-master.
+    The last member is never removed, nor one that etcd needs for its quorum.
 
-    Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    Exit code 0: all members are removed. 2: only some are, or a part is not done. 3: etcd runs on the masters, so use
+    remove-master. 4: a check failed, and nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
     with changing("remove-etcd", flags) as command:
         for attempt in command.attempts():
@@ -258,15 +266,17 @@ def snapshot(
         int | None, typer.Option(min=1, help="Delete all but this many of the snapshots that were taken by hand.")
     ] = None,
     directory: Annotated[
-        Path | None, typer.Option(help="Target directory; by default below the state directory.")
+        Path | None, typer.Option(help="The target directory. Default: CLUSTER/snapshots in the state directory.")
     ] = None,
     flags: ClusterFlags,
 ) -> None:
     """Save a snapshot of etcd to this machine, and verify it.
 
-    Nothing is deleted without --keep, and never a snapshot of a job.
+    It needs room for the database plus 128 MiB, on this machine and in /var/tmp of one member. Earlier snapshots are
+    deleted only with --keep, and never those that a job or a change has taken.
 
-    Exit code 0: saved. 7: no member answers. 8: the copy does not match the original.
+    Exit code 0: the snapshot is saved. 4: there is no room for it. 7: no member answers. 8: the copy does not match its
+    digest. 9: the snapshot was older than etcd's data, so scaler deleted it.
     """
     with reporting("snapshot", flags.output) as report:
         known = sessions.read_cluster(flags.cluster)
@@ -289,10 +299,15 @@ def snapshot(
 
 
 def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> None:
-    """Create a cluster's first master from an inventory.
+    """Create a new cluster from an inventory.
 
-    Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
-    Afterwards, scaler apply adds the other masters, members and workers that the inventory lists.
+    scaler sets up the CAs, the load balancers, the first etcd member and the first master. The other masters and
+    members must answer over SSH already; scaler apply adds them and the workers afterwards.
+
+    A failure is not rolled back: run the command again, and it keeps what exists. It refuses hosts with signs of
+    another cluster, like a running component, another CA or data of etcd. For such a cluster, use scaler adopt.
+
+    Exit code 0: the cluster runs. 4: a host cannot be reached, or has another cluster. 9: a step failed.
     """
     with changing("init", flags) as command:
         known = sessions.read_cluster(flags.cluster)

@@ -18,11 +18,13 @@ scaler defrag --cluster prod --yes"""
 def defrag(flags: BasicChangeFlags) -> None:
     """Free space in etcd, also when it is full.
 
-    Defragment one member at a time, the leader last: those with at least 100 MiB of which 45% are unused, and those
-    near their quota. With the alarm NOSPACE: compact, defragment all members, and disarm the alarm.
+    scaler defragments one member at a time, the leader last. It takes the members with at least 100 MiB of which 45%
+    are unused, and those near their quota. With the alarm NOSPACE, it compacts, defragments all members, and disarms
+    the alarm.
 
-    Exit code 0: done, or no member needs it. 2: a member that may need it was skipped. 4: etcd's version is unsafe, or
-    a disk is too small. 5: etcd's quorum would be lost. 9: a step failed, or etcd is still full.
+    Exit code 0: etcd is defragmented, or no member needs it. 2: a member that may need it was skipped. 4: etcd's
+    version is unsafe, or a disk is too small. 5: etcd has no quorum, would lose it, or has the alarm CORRUPT. 9: a step
+    failed, or etcd is still full.
     """
     with changing("defrag", flags) as command:
         for attempt in command.attempts():

@@ -34,10 +34,19 @@ def set_endpoint(
 ) -> None:
     """Move the cluster to a VIP or a load balancer.
 
-    Add the new name to the API servers' certificates, set up the load balancers, and move one node, then the others in
-    batches. The old endpoint keeps working, workloads keep running, and tokens stay valid.
+    scaler adds the new name to the API servers' certificates, sets up the load balancers, and moves one node, then the
+    others in batches. The old endpoint keeps working, workloads keep running, and tokens stay valid.
+
+    Details:
+    New load balancers listen on port 6443. On masters they use 8443, or 16443 if local_api_port is 8443. Those of the
+    former endpoint keep running until you remove them with remove-loadbalancer.
+
+    Details:
+    scaler needs the CA's key, in pki_dir or on a master, unless the certificates have the new name already. It does not
+    change a component's --master flag. Finish or roll back a move before you change masters or load balancers.
 
     Exit code 0: all hosts use the new endpoint. 2: a host or an object was left out; the same command moves it later.
+    4: the VIP is in use, or a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
         options = endpoint_flags.to_options()

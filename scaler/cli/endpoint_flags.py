@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
+from scaler.cli.options import AllowRuntimeRestart
 lazy from scaler.maintenance.endpoint import target
 lazy from scaler.model.plans.endpoint_change import EndpointOptions
 
@@ -27,12 +28,10 @@ class EndpointFlags:
         ),
     ] = None
     address: Annotated[
-        str, typer.Option(metavar="HOST:PORT", help="A load balancer of your site that forwards TCP to the masters.")
+        str,
+        typer.Option(metavar="HOST:PORT", help="A load balancer of your site that forwards TCP to the masters."),
     ] = ""
-    allow_runtime_restart: Annotated[
-        bool,
-        typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
-    ] = False
+    allow_runtime_restart: AllowRuntimeRestart = False
 
     @property
     def is_set(self) -> bool:

@@ -13,7 +13,11 @@ lazy from scaler.access import kubectl as kubectl_process
 
 
 def kubectl(context: typer.Context, cluster: Cluster) -> None:
-    """Run kubectl as the cluster's administrator."""
+    """Run kubectl as the cluster's administrator.
+
+    On a self-managed cluster, it is the kubectl of the cluster's version, verified by its digest. The exit code is that
+    of kubectl, once that has started.
+    """
     with reporting("kubectl", Output.text):
         status = kubectl_process.run_in_cluster(cluster, context.args, _warn)
     if status < 0:

@@ -10,6 +10,7 @@ lazy from collections.abc import Mapping
 import typer
 
 from scaler.cli import names
+from scaler.cli.help_page import Heading
 from scaler.cli.options import Format, assignments, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime
@@ -31,7 +32,6 @@ Name = Annotated[
     str,
     typer.Option(
         "--name",
-        "-n",
         "--cluster",
         "-c",
         help="Name of the lab; labs are independent of each other.",
@@ -81,30 +81,33 @@ def up(
     etcd: Annotated[int, typer.Option(min=0, help="etcd hosts e1, e2, …; with 0 etcd runs on the masters.")] = 0,
     loadbalancer: Annotated[
         LabBalancer | None,
-        typer.Option(
+        Heading.MORE.option(
             show_default="haproxy",
             help="Load balancer of the API servers; local runs on every worker, so --loadbalancers may be 0.",
         ),
     ] = None,
     vip: Annotated[
-        bool, typer.Option("--vip", help="Use Keepalived for a virtual IP in front of the load balancers.")
+        bool, Heading.MORE.option("--vip", help="Use Keepalived for a virtual IP in front of the load balancers.")
     ] = False,
     network: Annotated[
         LabNetwork,
-        typer.Option(
+        Heading.MORE.option(
             help="The cluster's network. Calico, flannel and Cilium are built from their Go modules the first time, in "
             "10 minutes or more; calico-policy enforces policies over scaler's own network."
         ),
     ] = LabNetwork.routed,
     subnets: Annotated[
-        int, typer.Option(min=1, max=2, help="With 2, workers with even numbers are in a second subnet.")
+        int, Heading.MORE.option(min=1, max=2, help="With 2, workers with even numbers are in a second subnet.")
     ] = 1,
     ssh_network: Annotated[
-        bool, typer.Option("--ssh-network", help="Give the hosts a second network, the only one on which sshd listens.")
+        bool,
+        Heading.MORE.option(
+            "--ssh-network", help="Give the hosts a second network, the only one on which sshd listens."
+        ),
     ] = False,
     vm: Annotated[
         list[str] | None,
-        typer.Option(
+        Heading.MORE.option(
             metavar="HOST,…",
             help="Nodes that are virtual machines with Debian's kernel, like m2,n1. Without KVM they are emulated, "
             "and each needs a free processor.",
@@ -112,7 +115,7 @@ def up(
     ] = None,
     python: Annotated[
         list[str] | None,
-        typer.Option(
+        Heading.MORE.option(
             metavar="[HOST=]RELEASE",
             help="The Python of all hosts, like 3.6, or of one, like n1=3.6; from pyenv, conda or uv.",
             autocompletion=_pythons,
@@ -120,7 +123,7 @@ def up(
     ] = None,
     like: Annotated[
         list[str] | None,
-        typer.Option(
+        Heading.MORE.option(
             metavar="[HOST=]KIND",
             help="Give all hosts, or one as in n1=rhel, the parts of ubuntu (systemd-resolved, networkd, cloud-init, "
             "sudo-rs) or of rhel (firewalld, NetworkManager), on Debian 13.",
@@ -129,7 +132,9 @@ def up(
     ] = None,
     variables: Annotated[
         list[str] | None,
-        typer.Option("--set", metavar="NAME=VALUE", help="A variable of the inventory, like cni_routing=bgp-mesh."),
+        Heading.MORE.option(
+            "--set", metavar="NAME=VALUE", help="A variable of the inventory, like cni_routing=bgp-mesh."
+        ),
     ] = None,
     kubernetes: Annotated[
         str | None,
@@ -142,7 +147,7 @@ def up(
     ] = None,
     components: Annotated[
         list[str] | None,
-        typer.Option(
+        Heading.MORE.option(
             "--with",
             metavar="COMPONENT=VERSION",
             help="Another version of etcd, containerd, runc, cni-plugins or coredns, like etcd=3.6. "
@@ -151,34 +156,42 @@ def up(
     ] = None,
     debian: Annotated[
         int,
-        typer.Option(
+        Heading.MORE.option(
             min=12, max=13, help="The release of Debian that the hosts run; an existing lab keeps its release."
         ),
     ] = 12,
     layout: Annotated[
         LabLayout | None,
-        typer.Option(
+        Heading.MORE.option(
             help="Start a cluster in the layout of this installer, to try adopt; the last worker stays empty. "
             "All but hard-way-2025 take --network; kubeasz also --vip for its ex-lb, opt-kubernetes --vip, --etcd and "
             "--vm, hard-way --loadbalancer haproxy and --vm."
         ),
     ] = None,
     proxy_mode: Annotated[
-        LabProxyMode, typer.Option(help="With --layout: the mode of kube-proxy.")
+        LabProxyMode, Heading.MORE.option(help="With --layout: the mode of kube-proxy.")
     ] = LabProxyMode.iptables,
     runtime: Annotated[
-        LabRuntime, typer.Option(help="With --layout opt-kubernetes: the runtime; docker needs --kubernetes 1.23.")
+        LabRuntime,
+        Heading.MORE.option(help="With --layout opt-kubernetes: the runtime; docker needs --kubernetes 1.23."),
     ] = LabRuntime.containerd,
     dns_cache: Annotated[
-        bool, typer.Option("--dns-cache", help="With --layout: run a DNS cache on each node.")
+        bool, Heading.MORE.option("--dns-cache", help="With --layout: run a DNS cache on each node.")
     ] = False,
     output: Format = Output.text,
 ) -> None:
     """Create a lab, or what is missing of it. Requires root.
 
-    A lab has a base image, binaries, hosts with systemd and sshd, and an inventory. Binaries are downloaded from
-    the projects' releases. If those are unreachable, they are built from their Go modules, which takes some 20
-    minutes the first time. scaler's cache keeps them.
+    A lab has a base image, binaries, hosts with systemd and sshd, and an inventory. Binaries are downloaded from the
+    projects' releases. If those are unreachable, they are built from their Go modules, which takes some 20 minutes the
+    first time. scaler's cache keeps them.
+
+    Details:
+    An existing lab keeps its inventory and its networks. To change --kubernetes, --with, --loadbalancer, --network,
+    --vip or --set, run scaler lab down first. With --layout, no inventory is written.
+
+    Exit code 0: all hosts answer over SSH. 3: the options contradict each other or the existing lab. 11: the lab could
+    not be created.
     """
     with reporting("lab up", output) as report:
         with_components = parse_requested(components or ())
@@ -274,12 +287,12 @@ def status(name: Name = "lab", output: Format = Output.text) -> None:
         _report_hosts(report, name, {"name": name, "hosts": hosts}, lines)
 
 
-@commands.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})
+@commands.command(
+    epilog="Example: scaler lab ssh n1 -- uptime",
+    context_settings={"allow_extra_args": True, "ignore_unknown_options": True},
+)
 def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
-    """Log in to a host as root, or run a command there.
-
-    Example: scaler lab ssh n1 -- uptime
-    """
+    """Log in to a host as root, or run a command there."""
     with reporting("lab ssh", Output.text):
         argv = [*_host(lab.find_hosts(name), host).ssh_command, *context.args]
         os.execvp("ssh", argv)  # noqa: S606 - the terminal becomes ssh's own

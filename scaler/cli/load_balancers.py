@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
+from scaler.cli.help_page import Heading
 from scaler.cli.options import Hosts, InventoryChangeFlags, NewHostFlags
 from scaler.cli.run_change import changing
 lazy from scaler.control_plane.load_balancers import add, checks, remove
@@ -29,16 +30,19 @@ def add_loadbalancer(
     *,
     hosts: Hosts,
     host_flags: NewHostFlags,
-    prepare: Annotated[bool, typer.Option("--prepare", help="Install missing packages on the hosts.")] = False,
+    prepare: Annotated[
+        bool, Heading.NEW_HOSTS.option("--prepare", help="Install missing packages on the hosts.")
+    ] = False,
     flags: InventoryChangeFlags,
 ) -> None:
     """Add load balancers for the API servers.
 
     The hosts are on standby, or masters. The VIP stays on its holder; if all load balancers are lost, a new one takes
-    it. For a host that is a load balancer already, repair its backends and peers. For the first load balancer of a
-    cluster, use scaler set-endpoint.
+    it. For a host that is a load balancer already, scaler repairs its backends and peers. For the first load balancer
+    of a cluster, use scaler set-endpoint.
 
-    Exit code 0: all hosts serve. 4: a host failed preflight. 5: no client would use it. 9: a step failed.
+    Exit code 0: all hosts serve. 4: a host failed preflight. 5: no client would use the load balancer. 9: a step
+    failed.
     """
     with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
         given = host_flags.parse_hosts(hosts)
@@ -61,10 +65,12 @@ def remove_loadbalancer(
 ) -> None:
     """Remove load balancers from a cluster.
 
-    The VIP moves to another load balancer first. The last one is never removed, and a master stays a master. This also
-    resets a former load balancer that set-endpoint has left running.
+    The VIP moves to another load balancer first, and a master stays a master. The last load balancer can be removed
+    only with --dead, on an adopted cluster without a VIP. The command also resets a former load balancer that
+    set-endpoint has left running.
 
-    Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    Exit code 0: all are removed. 4: a check failed, and nothing was changed. 5: the host is the last load balancer, or
+    api_endpoint names it. 9: a step failed.
     """
     with changing("remove-loadbalancer", flags) as command:
         doing = f"remove-loadbalancer {' '.join(hosts)}"

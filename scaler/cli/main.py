@@ -9,6 +9,7 @@ from io import TextIOWrapper
 from pathlib import Path
 
 import typer
+from typer.completion import install_callback
 
 from scaler import assets
 from scaler.cli import lazy, usage
@@ -21,13 +22,13 @@ app = typer.Typer(
     name="scaler",
     help="Grow and shrink Kubernetes clusters safely.",
     epilog=(
-        "For a running cluster, begin with: scaler adopt ADDRESS --name prod\n\n"
+        "For a running cluster: scaler adopt ADDRESS --name prod\n\n"
         "For a new cluster: scaler inventory new prod\n\n"
         f"For a managed cluster: {assets.page('how-to/scale-a-managed-cluster.md')}\n\n"
-        "To try it on this machine: scaler lab up\n\n"
         f"Documentation: {assets.DOCS}"
     ),
     no_args_is_help=True,
+    add_completion=False,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
     context_settings={"help_option_names": ["-h", "--help"]},
@@ -46,6 +47,9 @@ def _print_version(requested: bool) -> None:
 def _root(
     show_version: bool = typer.Option(
         False, "--version", callback=_print_version, is_eager=True, help="Show the version and exit."
+    ),
+    install_completion: bool = typer.Option(
+        False, "--install-completion", callback=install_callback, help="Install completion for the current shell."
     ),
 ) -> None:
     """Grow and shrink Kubernetes clusters safely."""

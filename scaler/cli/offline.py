@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from scaler import assets
+from scaler.cli.help_page import Heading
 from scaler.cli.options import ClusterFlags, command_group
 from scaler.cli.output.report import reporting
 lazy from scaler.maintenance.upgrade.offline import predict
@@ -25,9 +26,7 @@ _EXPORT = f"""Examples:
 
 scaler offline export prod.tar --cluster prod
 
-scaler offline export prod.tar --to 1.37 --with etcd=3.7 --cluster prod
-
-scaler offline export prod.tar --image nginx:1.27 --arch arm64 --cluster prod --plan
+scaler offline export prod.tar --to 1.37 --with etcd=3.7 --cluster prod --plan
 
 {_HOW_TO}"""
 
@@ -50,15 +49,17 @@ def export(
         typer.Option("--with", metavar="COMPONENT=VERSION", help="The --with of the last upgrade, like etcd=3.7."),
     ] = None,
     image: Annotated[
-        list[str] | None, typer.Option(metavar="NAME", help="Also include this image, for every node.")
+        list[str] | None, Heading.MORE.option(metavar="NAME", help="Also include this image, for every node.")
     ] = None,
     skip_image: Annotated[
         list[str] | None,
-        typer.Option(metavar="PATTERN", help="Leave out images that nodes can pull, like 'registry.internal/*'."),
+        Heading.MORE.option(
+            metavar="PATTERN", help="Leave out images that nodes can pull, like 'registry.internal/*'."
+        ),
     ] = None,
     arch: Annotated[
         list[_Architecture] | None,
-        typer.Option(help="Also include this architecture, for later hosts or the site's own machine."),
+        Heading.MORE.option(help="Also include this architecture, for later hosts or the site's own machine."),
     ] = None,
     plan: Annotated[bool, typer.Option("--plan", help="Only list the content; download nothing.")] = False,
     flags: ClusterFlags,
@@ -69,7 +70,8 @@ def export(
     The archive has the binaries of each architecture, the images of pause, CoreDNS, the smoke tests and
     network_manifests, and their digests. It has no secrets.
 
-    Exit code 0: written. 3: wrong input. 7: a download failed. 8: a digest differs.
+    Exit code 0: the archive is written. 3: the input is wrong, or skopeo is missing. 7: a download failed. 8: a file
+    does not match its digest.
     """
     with reporting("offline export", flags.output) as report:
         cluster, warnings = without_vault.read_cluster(flags.cluster)
@@ -121,7 +123,8 @@ def import_archive(
     Nothing changes unless the whole archive is valid and agrees with the digests that the inventory has. New nodes then
     get its images when they join, and running nodes with apply. It contacts no host, and can be repeated.
 
-    Exit code 0: imported. 3: wrong input, or no room. 8: the archive is refused.
+    Exit code 0: the archive is imported. 3: the input is wrong, or the disk has too little room. 8: the archive is
+    damaged or unsafe, or contradicts binaries.sha256, the store or --sha256.
     """
     with reporting("offline import", flags.output) as report:
         settings = sessions.read_cluster(flags.cluster).settings

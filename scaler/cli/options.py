@@ -14,6 +14,7 @@ import typer
 from scaler import assets
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
+from scaler.cli.help_page import Heading
 from scaler.cli.output.report import Output
 from scaler.errors import InputError
 from scaler.model import drain
@@ -48,7 +49,7 @@ Cluster = Annotated[
         "-c",
         envvar="SCALER_CLUSTER",
         metavar="NAME|PATH",
-        help="The cluster: a name under an inventories directory, or a path.",
+        help="The name or the path of the cluster's inventory.",
         autocompletion=names.clusters,
         callback=_start_ansible,
     ),
@@ -57,45 +58,61 @@ Hosts = Annotated[
     list[str],
     typer.Argument(
         metavar="HOST...",
-        help="Names in the inventory, and NAME=ADDRESS for new hosts; or with --name, one address or DNS name.",
+        help="Names in the inventory, or NAME=ADDRESS for new hosts.",
         autocompletion=names.hosts,
     ),
 ]
-Format = Annotated[Output, typer.Option("--output", "-o", help="text for people, json or jsonl for programs.")]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confirmation; required without a terminal.")]
+Format = Annotated[
+    Output, Heading.SCRIPTS.option("--output", "-o", help="text for people, json or jsonl for programs.")
+]
+Yes = Annotated[
+    bool, typer.Option("--yes", "-y", help="Do not prompt. Required without a terminal, and with JSON output.")
+]
 Verbose = Annotated[bool, typer.Option("--verbose", "-v", help="Show each step of the plan, and all progress.")]
-Commit = Annotated[bool, typer.Option("--commit", help="Commit the change of the inventory with git; no push.")]
-PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
+Commit = Annotated[
+    bool, Heading.SCRIPTS.option("--commit", help="Commit the change of the inventory with git; no push.")
+]
+PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, and change nothing.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
 AllowUntested = Annotated[
-    bool, typer.Option("--allow-untested", help="Put nodes into service even if no test pod can be created.")
+    bool, Heading.RISKS.option("--allow-untested", help="Put nodes into service even if no test pod can be created.")
 ]
-DEAD = "permanently lost. scaler verifies that by SSH and in the cluster, and changes nothing on them."
-Dead = Annotated[bool, typer.Option("--dead", help=f"The hosts are {DEAD}")]
-AllowEven = Annotated[bool, typer.Option("--allow-even", help="Allow an even number of voting members at the end.")]
+Dead = Annotated[
+    bool,
+    typer.Option(
+        "--dead",
+        help="The hosts are permanently lost. scaler verifies that by SSH and in the cluster, and does not reset them.",
+    ),
+]
+MaxUnavailable = Annotated[int, Heading.DRAINS.option(min=1, help="Maximum number of nodes to drain in parallel.")]
+AllowRuntimeRestart = Annotated[
+    bool,
+    Heading.RISKS.option("--allow-runtime-restart", help="Continue if a container runtime restarts; pods can stop."),
+]
+AllowEven = Annotated[
+    bool, Heading.RISKS.option("--allow-even", help="Allow an even number of voting members at the end.")
+]
 Autoscaler = Annotated[
     Literal["keep", "pin", "disable"] | None,
-    typer.Option(help="Managed cluster: keep the pool's autoscaling, pin it to the new size, or disable it."),
+    Heading.CLOUDS.option(help="Keep the pool's autoscaling, pin it to the new size, or disable it."),
 ]
 KeepAutoscaler = Annotated[
     Literal["keep"] | None,
-    typer.Option(
+    Heading.CLOUDS.option(
         help="Continue although a Cluster Autoscaler in the cluster, which scaler cannot pause, resizes the pool."
     ),
 ]
 VerifyFirst = Annotated[
-    bool, typer.Option("--verify", help="Run the smoke tests on new nodes before an old one is drained.")
+    bool, Heading.CLOUDS.option("--verify", help="Run the smoke tests on new nodes before an old one is drained.")
 ]
 Rollback = Annotated[
     bool,
-    typer.Option("--rollback", help="Managed cluster: if not all nodes arrive, reduce the size to those that have."),
+    Heading.CLOUDS.option("--rollback", help="If not all nodes arrive, reduce the size to those that have."),
 ]
 
 Verify = Annotated[
     bool,
-    typer.Option(
-        "--verify", help="Managed cluster: also run the smoke tests on the new nodes, or on all if none is new."
-    ),
+    Heading.CLOUDS.option("--verify", help="Also run the smoke tests on the new nodes."),
 ]
 
 
@@ -115,12 +132,12 @@ class ChangeFlags:
     allow_untested: AllowUntested = False
     prepare: Annotated[
         bool,
-        typer.Option("--prepare", help="On new hosts, fix swap, packages and /etc/hosts, and move leftovers aside."),
+        Heading.NEW_HOSTS.option("--prepare", help="Fix swap, packages and /etc/hosts, and move leftovers aside."),
     ] = False
     plan: PlanOnly = False
     expect: Annotated[
         str | None,
-        typer.Option(
+        Heading.SCRIPTS.option(
             metavar="DIGEST", parser=_parse_digest, help="Refuse unless the plan has this digest, which --plan prints."
         ),
     ] = None
@@ -137,13 +154,14 @@ BasicChangeFlags = Annotated[InventoryChangeFlags, Without("commit")]
 
 def _drain_field(option: drain.Option) -> tuple[str, object, object]:
     """Return the name, the type and the default with which Typer offers ``option``."""
+    heading = Heading.RISKS if option.offered.is_risky else Heading.DRAINS
     if option.is_duration:
-        duration = typer.Option(metavar="DURATION", help=option.offered.help)
+        duration = heading.option(metavar="DURATION", help=option.offered.help)
         return option.name, Annotated[str, duration], str(option.default)
     flags = option.flag
     if option.default:
         flags += "/" + drain.argument(option.name, value=False)
-    return option.name, Annotated[bool, typer.Option(flags, help=option.offered.help)], option.default
+    return option.name, Annotated[bool, heading.option(flags, help=option.offered.help)], option.default
 
 
 class DrainFlags(make_dataclass("DrainFields", map(_drain_field, drain.OPTIONS), frozen=True)):  # type: ignore[misc]
@@ -167,19 +185,19 @@ BasicDrainFlags = Annotated[DrainFlags, Without(*_ONLY_FOR_REMOVALS)]
 
 SshConfig = Annotated[
     str,
-    typer.Option(
+    Heading.SSH.option(
         metavar="FILE",
         help="Take aliases, users, keys and jump hosts from this SSH configuration; 'default' is your usual one.",
     ),
 ]
 JumpHosts = Annotated[
     str,
-    typer.Option(
+    Heading.SSH.option(
         metavar="[USER@]HOST[:PORT]", help="SSH jump host for all hosts, or several with commas; it needs a key."
     ),
 ]
 JumpKey = Annotated[
-    Path | None, typer.Option(metavar="FILE", help="SSH private key for --jump. Default: that of the hosts.")
+    Path | None, Heading.SSH.option(metavar="FILE", help="SSH private key for --jump. Default: that of the hosts.")
 ]
 
 
@@ -187,18 +205,21 @@ JumpKey = Annotated[
 class NewHostFlags:
     """The options that describe hosts which are not in the inventory."""
 
-    name: Annotated[str, typer.Option(help="The name of a new host, which is given by its address or DNS name.")] = ""
-    user: Annotated[str, typer.Option(help="New hosts: the SSH user. Default: the inventory's, or root.")] = ""
+    name: Annotated[
+        str, Heading.NEW_HOSTS.option(help="The name of a host that is given by its address or DNS name.")
+    ] = ""
+    user: Annotated[str, Heading.NEW_HOSTS.option(help="The SSH user. Default: the inventory's, or root.")] = ""
     port: Annotated[
-        int | None, typer.Option(metavar="PORT", help="New hosts: the SSH port. Default: the inventory's, or 22.")
+        int | None, Heading.NEW_HOSTS.option(metavar="PORT", help="The SSH port. Default: the inventory's, or 22.")
     ] = None
-    key: Annotated[Path | None, typer.Option(help="New hosts: the SSH private key. Default: the inventory's.")] = None
+    key: Annotated[Path | None, Heading.NEW_HOSTS.option(help="The SSH private key. Default: the inventory's.")] = None
     node_ip: Annotated[
-        str, typer.Option(metavar="ADDRESS", help="One new host: its address in the cluster, if not the one for SSH.")
+        str,
+        Heading.NEW_HOSTS.option(metavar="ADDRESS", help="The host's address in the cluster, if not the one for SSH."),
     ] = ""
     ssh_config: Annotated[
         str,
-        typer.Option(metavar="FILE", help="New hosts: the SSH configuration, or 'default'. Default: the inventory's."),
+        Heading.NEW_HOSTS.option(metavar="FILE", help="The SSH configuration, or 'default'. Default: the inventory's."),
     ] = ""
 
     def parse_hosts(self, words: Sequence[str]) -> list[str | Host]:

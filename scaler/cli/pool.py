@@ -11,12 +11,14 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
+from scaler.cli.help_page import Heading
 from scaler.cli.options import (
     BasicChangeFlags,
     ChangeFlags,
     ClusterFlags,
     DrainFlags,
     KeepAutoscaler,
+    MaxUnavailable,
     Verify,
     VerifyFirst,
     command_group,
@@ -54,7 +56,7 @@ _REPLACE = """Examples:
 
 scaler pool replace web web2 --machine m6i.2xlarge --cluster prod-eks --plan
 
-scaler pool replace web web2 --version 1.33.2 --max-surge 6 --verify --cluster prod-aks"""
+scaler pool replace web web2 --version 1.33.2 --verify --cluster prod-aks"""
 
 commands = command_group("pool", "Manage the node pools of a cluster.")
 
@@ -134,9 +136,12 @@ def create(
     verify: Verify = False,
     flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
-    """Create a pool with the settings of another one.
+    """Create a pool in a cloud, with the settings of another one.
 
     The command waits until its machines run and their nodes are Ready.
+
+    Exit code 0: the pool is created. 2: some nodes are missing, or failed the smoke tests and stay in the pool. 13 to
+    21: the cloud returned an error.
     """
     with changing("pool create", flags) as command:
         spec = cloud_pools.spec_of(name, size, machine=machine, version=version, image=image)
@@ -156,25 +161,26 @@ def replace(
     version: Version = "",
     image: Image = "",
     size: Annotated[
-        int | None, typer.Option(min=0, help="Nodes of the new pool, if it needs more than the old one has.")
+        int | None, Heading.MORE.option(min=0, help="Nodes of the new pool, if it needs more than the old one has.")
     ] = None,
     max_surge: Annotated[
-        int | None, typer.Option(min=1, help="Number of nodes to add at a time; by default one in each zone.")
+        int | None, Heading.MORE.option(min=1, help="Nodes to add at a time; by default one in each zone.")
     ] = None,
-    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    max_unavailable: MaxUnavailable = 1,
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
     drain_flags: Annotated[DrainFlags, Without("keep_cordon")],
     flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
-    """Replace a pool by one with another machine type, version or image.
+    """Replace a pool in a cloud by one with another machine type, version or image.
 
-    The new pool grows while the old one is drained node by node, so the capacity never falls below the old size. It
-    gets the zones, labels, taints and autoscaling of the old pool, which is deleted at the end. Until then, scaler runs
-    rollback moves everything back.
+    The new pool grows while the old one is drained node by node, so the number of nodes never falls below the old size.
+    It gets the zones, labels, taints and autoscaling of the old pool, which is deleted at the end. Until then, scaler
+    runs rollback moves everything back.
 
-    Exit code 0: done. 4: a pod needs a drain option or would not run on the new nodes, nothing was changed. 9: a node
-    could not be drained. 13 to 21: errors of the cloud.
+    Exit code 0: the pool is replaced. 2: a new node failed the smoke tests. 3: NEW exists already. 4: a pod needs a
+    drain option or would not run on the new nodes; nothing was changed. 5: --size is too small, or the old pool cannot
+    be replaced. 9: the pods do not fit, or a node could not be drained. 13 to 21: the cloud returned an error.
     """
     with changing("pool replace", flags) as command:
         known, spec = require_managed(flags.cluster), spec_of(new, 0, machine=machine, version=version, image=image)
@@ -218,9 +224,13 @@ def check(flags: ClusterFlags) -> None:
     """Check the access to a managed cluster, and show what each command still needs.
 
     It only reads. It tries the credentials, the permissions that the cloud can test, the kubeconfig and its RBAC
-    rights, whether each machine has a Node, and the jobs: their pools, sizes and timers.
+    rights, whether each machine has a Node, and the pools, sizes and timers of the jobs.
 
-    Exit code 0: nothing is known to be missing. 4: something is. 14: the credentials are not accepted.
+    A permission is untested if the cloud cannot test it without a change. Quotas, the capacity of zones and admission
+    policies are not checked.
+
+    Exit code 0: nothing is known to be missing. 4: something is missing. 7: the cloud or the cluster does not answer.
+    14: the credentials are not accepted.
     """
     with reporting("pool check", flags.output) as report:
         known, pools_of_jobs = require_managed(flags.cluster), {}
@@ -234,9 +244,12 @@ def check(flags: ClusterFlags) -> None:
 
 @commands.command(epilog="Example: scaler pool delete batch --cluster prod-tke --plan")
 def delete(*, pool: Pool, drain_flags: DrainFlags, flags: BasicChangeFlags) -> None:
-    """Delete a pool with its machines.
+    """Delete a pool in a cloud, with its machines.
 
-    All its nodes are cordoned and drained first.
+    All its nodes are cordoned and drained first. The plan warns of jobs that scale the pool.
+
+    Exit code 0: the pool is deleted. 4: a pod needs a drain option. 5: the pool is the last one, or is protected from
+    deletion. 9: a node could not be drained.
     """
     with changing("pool delete", flags) as command:
         known = require_managed(flags.cluster)
@@ -258,9 +271,12 @@ def autoscale(
     ] = False,
     flags: BasicChangeFlags,
 ) -> None:
-    """Set the limits for autoscaling a pool, or disable it.
+    """Set the limits of the cloud's autoscaler for a pool, or disable it.
 
-    Limits that would change the size now are refused: set those with scaler scale --min and --max.
+    A limit that you omit stays as it is. Limits that would change the size now are refused: set those with scaler scale
+    --min and --max.
+
+    Exit code 0: the limits are set. 5: the size is outside the limits. 20: the cloud does not support --off, like EKS.
     """
     with changing("pool autoscale", flags) as command:
         known = require_managed(flags.cluster)

@@ -8,6 +8,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
+from scaler.cli.help_page import Heading
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
@@ -33,7 +34,7 @@ scaler repair --cluster prod --plan
 
 scaler repair --pool web --after 15m --max-unhealthy 2 --cluster prod --yes"""
 _Pool = Annotated[str, typer.Option(help="Only the workers of this pool.", autocompletion=names.pools)]
-_BootTimeout = Annotated[str, typer.Option(metavar="DURATION", help="How long a host may take to boot.")]
+_BootTimeout = Annotated[str, Heading.MORE.option(metavar="DURATION", help="How long a host may take to boot.")]
 
 
 def reboot(
@@ -47,24 +48,33 @@ def reboot(
         bool, typer.Option("--if-required", help="Only hosts whose system asks for a reboot.")
     ] = False,
     skip_unhealthy: Annotated[
-        bool, typer.Option("--skip-unhealthy", help="Leave out hosts that cannot reboot now, instead of refusing.")
+        bool,
+        Heading.MORE.option("--skip-unhealthy", help="Leave out hosts that cannot reboot now, instead of refusing."),
     ] = False,
     run: Annotated[
-        str, typer.Option(metavar="COMMAND", help="Shell line to run as root after the drain; it must be repeatable.")
+        str,
+        Heading.MORE.option(
+            metavar="COMMAND", help="Shell line to run as root after the drain; it must be repeatable."
+        ),
     ] = "",
-    run_timeout: Annotated[str, typer.Option(metavar="DURATION", help="Timeout for --run on one host.")] = "30m",
+    run_timeout: Annotated[str, Heading.MORE.option(metavar="DURATION", help="Timeout for --run on one host.")] = "30m",
     boot_timeout: _BootTimeout = "15m",
-    max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to reboot at a time, after the first.")] = 1,
+    max_unavailable: Annotated[
+        int, Heading.DRAINS.option(min=1, help="Workers to reboot at a time, after the first.")
+    ] = 1,
     drain_flags: BasicDrainFlags,
     flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
     """Reboot hosts in turn, while the API stays available.
 
-    Drain, reboot, smoke test and uncordon: one worker first, then the others, then masters and etcd members one at a
-    time. The first failure stops the rest. The same command continues, and reboots no host twice. The plan names
-    each workload that will have no Ready pod; --no-outage refuses that.
+    scaler drains, reboots, tests and uncordons one worker first, then the others, then masters and etcd members one at
+    a time. The first failure stops the rest. Within a day, the same command continues, and reboots no host twice;
+    later, use scaler runs resume.
 
-    Exit code 0: all are rebooted, or skipped by --skip-unhealthy. 2: a host failed, or is left out, like the only
+    Drain options:
+    The plan names each workload that will have no Ready pod; --no-outage refuses that.
+
+    Exit code 0: all hosts are rebooted, or were left out by an option. 2: a host failed, or was left out, like the only
     master. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or etcd's quorum would be lost. 9: the
     first host failed.
     """
@@ -100,12 +110,16 @@ def repair(
 ) -> None:
     """Reboot or replace workers that are NotReady.
 
-    Reboot each once; replace it from standby if it does not recover, or fails again within a day. The plan names every
-    host that may be changed. Cordoned nodes, hosts of unfinished runs and nodes with the annotation
-    scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
+    scaler reboots each worker once, and replaces it from standby if it does not recover, or fails again within a day.
+    The plan names every host that may be changed. Cordoned nodes, hosts of unfinished runs and nodes with the
+    annotation scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
 
-    Exit code 0: nothing is left to repair now. 2: some are repaired, or an unfinished run holds one. 4: a worker needs
-    an operator. 5: too many workers are NotReady. 9: a replacement failed.
+    Details:
+    With --pool, --max-unhealthy counts only the workers of that pool. A percentage allows at least one worker. The
+    drain options apply when a worker is replaced.
+
+    Exit code 0: nothing is left to repair now. 2: only some workers are repaired, or an unfinished run holds one. 4: a
+    worker needs an operator. 5: too many workers are NotReady. 9: a replacement failed.
     """
     with changing("repair", flags) as command:
         limit(max_unhealthy, 0)

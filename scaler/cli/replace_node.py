@@ -21,11 +21,7 @@ _EXAMPLES = """Examples:
 
 scaler replace-node n2 --cluster prod --plan
 
-scaler replace-node n2 n7 --dead --cluster prod
-
-scaler replace-node --outdated --pool web --cluster prod
-
-scaler replace-node ip-10-0-0-17 --cluster prod-eks --verify --timeout 10m"""
+scaler replace-node n2 n7 --dead --cluster prod"""
 
 
 def replace_node(
@@ -35,20 +31,18 @@ def replace_node(
         str,
         typer.Argument(
             metavar="[NEW]",
-            help="Self-managed cluster: the new host; by default one on standby with OLD's pool and failure domain.",
+            help="The new host; by default one on standby with OLD's pool and failure domain.",
             autocompletion=names.standby,
         ),
     ] = "",
     outdated: Annotated[
-        bool, typer.Option("--outdated", help="Self-managed cluster: replace workers older than kubernetes_version.")
+        bool, typer.Option("--outdated", help="Replace the workers that are older than kubernetes_version.")
     ] = False,
     pool: Annotated[str, typer.Option(help="With --outdated: only this pool.", autocompletion=names.pools)] = "",
     dead: Dead = False,
     no_inherit: Annotated[
         list[str],
-        typer.Option(
-            "--no-inherit", metavar="KEY", help="Self-managed cluster: a label or taint that NEW does not inherit."
-        ),
+        typer.Option("--no-inherit", metavar="KEY", help="A label or taint that NEW does not inherit."),
     ] = [],  # noqa: B006 - never changed
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
@@ -57,11 +51,17 @@ def replace_node(
 ) -> None:
     """Replace a worker by another machine.
 
-    The new node is Ready before the old one is drained. On a self-managed cluster it gets the old one's labels and
-    taints, and the old host returns to standby. On a managed cluster the pool keeps its size and its limits.
+    The new node is Ready before the old one is drained, and gets its labels and taints. The old host returns to
+    standby. --dead refers to OLD.
 
-    Exit code 0: done. 2: the new node joined, the old one stays. 4: a check failed, nothing was changed. 9: a step
-    failed. 13 to 21: errors of the cloud.
+    Managed clusters:
+    The cloud creates the new machine, and the pool keeps its size and its limits. OLD can also be the ID of a machine
+    without a Node. NEW, --dead and --outdated are refused.
+
+    Exit code 0: the node is replaced. 2: the new node joined but the old one stays, or only some nodes were replaced.
+    3: OLD is not a worker. 4: a check failed, or no host on standby is suitable; nothing was changed. 5: the cloud's
+    machine is terminated already, or is not a part of its pool's size. 9: a step failed. 13 to 21: the cloud returned
+    an error.
     """
     with changing("replace-node", flags) as command:
         drain = drain_flags.to_drain()

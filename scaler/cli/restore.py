@@ -15,11 +15,7 @@ lazy from scaler.maintenance.restore.planning import RestoreRequest
 
 _EXAMPLES = """Examples:
 
-scaler restore --cluster prod --plan
-
-scaler restore --dead-hosts m2,m3 --cluster prod
-
-scaler restore --snapshot snapshot.db --cluster prod
+scaler restore --dead-hosts m2,m3 --cluster prod --plan
 
 scaler restore --snapshot snapshot.db --dead-hosts m1,m2,m3 --standby m4 --cluster prod"""
 
@@ -50,13 +46,13 @@ def restore(
 ) -> None:
     """Restore a control plane that has lost quorum or its data.
 
-    Start the etcd members that have their data; if they are too few, continue from the newest one; or go back to a
-    snapshot. Only SSH is needed. The data is tested before anything stops, old data is kept, and lost hosts are fenced
-    and removed. Nodes that no longer match their hosts are repaired. After an interruption, run the same command again.
+    scaler starts the etcd members that have their data. If they are too few, it continues from the newest one. Data
+    that a quorum serves is replaced only with --snapshot.
 
-    Data that a quorum serves is replaced only with --snapshot.
+    Only SSH is needed. The data is tested before anything stops, old data is kept, and lost hosts are fenced and
+    removed. After a failure or an interruption, run the same command again.
 
-    Exit code 0: the API is back, and pods run. 2: a part is not repaired or not verified. 3: an unknown host, or the
+    Exit code 0: the API is back, and pods run. 2: a part is not repaired or not verified. 3: a host is unknown, or the
     snapshot is missing or of another cluster. 4: a host neither answers nor is named with --dead-hosts, or cannot take
     the data. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged. 9: a step failed.
     """

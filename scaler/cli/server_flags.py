@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Annotated
 lazy from collections.abc import Sequence
 
-import typer
 lazy from pydantic import SecretStr
 
+from scaler.cli.help_page import Heading
 from scaler.errors import InputError
 lazy from scaler.clients.local import user_files
 lazy from scaler.cloud.servers.planning import AddServerOptions
@@ -23,18 +23,26 @@ class ServerFlags:
 
     password_file: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="ACK, TKE: a file with the servers' new password, plain or Ansible Vault."),
+        Heading.CLOUDS.option(
+            metavar="FILE", help="ACK, TKE: a file with the servers' new password, plain or Ansible Vault."
+        ),
     ] = None
-    key_pair: Annotated[str, typer.Option(metavar="ID", help="TKE: the key pair for logins to the servers.")] = ""
+    key_pair: Annotated[
+        str, Heading.CLOUDS.option(metavar="ID", help="TKE: the key pair for logins to the servers.")
+    ] = ""
     security_group: Annotated[
-        list[str] | None, typer.Option(metavar="ID", help="TKE: the servers' security group; masters can have several.")
+        list[str] | None,
+        Heading.CLOUDS.option(metavar="ID", help="TKE: the servers' security group; masters can have several."),
     ] = None
     hostname: Annotated[
-        list[str] | None, typer.Option(metavar="NAME", help="TKE: the new host name; once for each server, in order.")
+        list[str] | None,
+        Heading.CLOUDS.option(metavar="NAME", help="TKE: the new host name; once for each server, in order."),
     ] = None
     resend: Annotated[
         bool,
-        typer.Option("--resend", help="ACK, TKE: repeat a request whose result is unknown; it may erase a disk again."),
+        Heading.CLOUDS.option(
+            "--resend", help="ACK, TKE: repeat a request whose result is unknown; it may erase a disk again."
+        ),
     ] = False
 
     def must_be_unset(self) -> None:

@@ -19,7 +19,7 @@ COMMAND_LINE_KEY = "scaler.words"
 _DEFERRED_ERROR_KEY = "scaler.error"
 _ABSOLUTE_SIZE_OPTIONS = {"--size", "--min", "--max", "--at-least", "--at-most"}
 # Options that say which machines change, or how many.
-_OPTIONS_THAT_SELECT_MACHINES = {*_ABSOLUTE_SIZE_OPTIONS, "--pool", "--to", "--workers", "--count", "--expect"}
+_OPTIONS_THAT_SELECT_MACHINES = {*_ABSOLUTE_SIZE_OPTIONS, "--pool", "--to", "--workers", "--expect"}
 _HOST_LIST_METAVARS = {"HOST...", "[HOST]...", "HOST,...", "NODE...", "[NODE]..."}
 _SEVERAL_HOSTS = re.compile(r"[\s,\ufeff]|\[\w+:\w+(:\d+)?\]|^[\d.]+-[\d.]+$")
 

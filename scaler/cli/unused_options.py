@@ -13,8 +13,6 @@ lazy from scaler.session import inventories
 
 # Counts as an option if the command line describes a new host, also with --name.
 _NEW_HOST = "NAME=ADDRESS"
-# Likewise if it names any host or server.
-_ANY_HOST = "HOST"
 
 
 class _Unused(NamedTuple):
@@ -34,9 +32,7 @@ class _Unused(NamedTuple):
 
 
 _SELF_MANAGED_RULES = (
-    _Unused("--count", ("add-node",), "a self-managed cluster gets only the hosts that you name"),
-    _Unused("--rollback", ("add-node",), "it is for the pools of managed clusters"),
-    _Unused("--autoscaler", ("add-node", "remove-node"), "it is for the pools of managed clusters"),
+    _Unused("--autoscaler", ("remove-node",), "it is for the pools of managed clusters"),
     _Unused("--verify", ("add-node", "replace-node"), "new nodes of a self-managed cluster always get the smoke tests"),
     _Unused(
         "--user --port --key --ssh-config",
@@ -59,7 +55,6 @@ _MANAGED_RULES = (
         ("add-master",),
         "no worker of a managed cluster becomes a master",
     ),
-    _Unused("--keep-going", ("add-node",), "it is for hosts and servers that you name", only_without_option=_ANY_HOST),
     _Unused("--allow-untested", ("add-master",), "masters of a managed cluster get no smoke tests"),
     _Unused(
         "--allow-untested",
@@ -74,8 +69,6 @@ def warnings(command: str, context: Context) -> list[Finding]:
     """Return a warning for each option on the command line that has no effect."""
     given_options = list(_options_on_command_line(context))
     hosts = context.params.get("hosts") or [context.params.get("new")]
-    if any(hosts):
-        given_options.append(_ANY_HOST)
     if "--name" in given_options or any("=" in str(host) for host in hosts):
         given_options.append(_NEW_HOST)
     self_managed_warnings = list(_warnings_of(_SELF_MANAGED_RULES, command, given_options))

@@ -9,6 +9,7 @@ import typer
 from scaler import assets
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
+from scaler.cli.help_page import Heading
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
@@ -49,28 +50,33 @@ def upgrade(
             "--with", metavar="COMPONENT=VERSION", help="Also upgrade etcd, containerd, runc or coredns, like etcd=3.7."
         ),
     ] = None,
-    control_plane_only: Annotated[bool, typer.Option("--control-plane-only", help="Upgrade no worker.")] = False,
-    pool: Annotated[str, typer.Option(help="Of the workers, only this pool.", autocompletion=names.pools)] = "",
-    max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to upgrade at a time, after the first.")] = 1,
+    control_plane_only: Annotated[bool, Heading.MORE.option("--control-plane-only", help="Upgrade no worker.")] = False,
+    pool: Annotated[str, Heading.MORE.option(help="Of the workers, only this pool.", autocompletion=names.pools)] = "",
+    max_unavailable: Annotated[
+        int, Heading.DRAINS.option(min=1, help="Workers to upgrade at a time, after the first.")
+    ] = 1,
     skip_unhealthy: Annotated[
-        bool, typer.Option("--skip-unhealthy", help="Leave out workers that cannot be upgraded, instead of refusing.")
+        bool,
+        Heading.MORE.option("--skip-unhealthy", help="Leave out workers that cannot be upgraded, instead of refusing."),
     ] = False,
     allow_removed_apis: Annotated[
-        bool, typer.Option("--allow-removed-apis", help="Continue although clients request APIs that VERSION lacks.")
+        bool,
+        Heading.RISKS.option("--allow-removed-apis", help="Continue although clients request APIs that VERSION lacks."),
     ] = False,
     drain_flags: BasicDrainFlags,
     flags: Annotated[ChangeFlags, Without("prepare")],
 ) -> None:
     """Upgrade Kubernetes on a cluster that scaler built.
 
-    Copy the binaries to all hosts and take a snapshot. Then upgrade etcd if needed, each API server, the masters' other
-    components, one worker, and the other workers in batches. The first failure stops the rest, and that host gets its
-    previous files back. The same command continues.
+    scaler copies the binaries to all hosts and takes a snapshot. Then it upgrades etcd if needed, the masters, one
+    worker, and the other workers in batches. The first failure stops the rest, and the same command continues. The host
+    that failed gets its previous files back, unless etcd has already moved to a new minor version.
 
     CoreDNS is upgraded if scaler installed it. The CNI and other add-ons are not upgraded.
 
-    Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
-    member is down. 9: a step failed before any host was finished.
+    Exit code 0: all hosts are upgraded, or were left out by an option. 2: only some are upgraded, or a part is not
+    done. 4: the version, a host or a pod failed a check. 5: an API server or an etcd member is down. 9: a step failed
+    before any host was finished. 20: the cluster is adopted or managed.
     """
     with changing("upgrade", flags) as command:
         if pool and control_plane_only:

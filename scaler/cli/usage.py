@@ -7,16 +7,24 @@ import os
 import re
 from typing import Any
 lazy import textwrap
+lazy from collections.abc import Iterator, Sequence
 
 import typer
+from typer._click.exceptions import UsageError
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 lazy from typer._click import Command, Context, HelpFormatter
+lazy from typer._completion_classes import completion_init
 
 from scaler.cli.about import rejoin_words
 from scaler.cli.flag_groups import ExpandedCommand
+from scaler.cli.help_page import NAME_WIDTH, allowed_range, page_of, row_of, usage_of
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
 from scaler.cli.typed import COMMAND_LINE_KEY, expand_hosts
+from scaler.errors import InputError
+
+# The parser's own exit code is 2, which a script would read as "partly done".
+UsageError.exit_code = InputError.exit_code
 
 # Options of other tools, and the ones that do the same here.
 _SYNONYMS = {
@@ -25,27 +33,21 @@ _SYNONYMS = {
     **dict.fromkeys(("--inventory", "-i", "--context"), "--cluster"),
     **dict.fromkeys(("--json", "--format"), "--output"),
 }
-# The sections of scaler --help, in their order.
+# All commands by topic, in the order of the manual.
 SECTIONS = {
-    "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
-    "Maintain": ("apply", "upgrade", "reboot", "repair"),
-    "Control plane": (
-        "add-master",
-        "remove-master",
-        "replace-master",
-        "add-etcd",
-        "remove-etcd",
-        "snapshot",
-        "restore",
-        "defrag",
-        "certs",
-    ),
+    "Workers": ("add-node", "remove-node", "replace-node", "scale", "pool", "prefetch"),
+    "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "certs"),
+    "etcd data": ("snapshot", "restore", "defrag"),
     "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
+    "Maintain": ("apply", "upgrade", "reboot", "repair"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),
-    "Set up": ("inventory", "offline", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),
+    "Set up": ("adopt", "inventory", "init", "trust", "kubeconfig", "offline", "lab", "completion", "help", "version"),
 }
-_NAME_WIDTH = 26
+# scaler --help describes these commands, and only names the others.
+_FIRST_COMMANDS = ("adopt", "add-node", "add-master")
+_USUAL_COMMANDS = ("status", "remove-node", "remove-master", "scale", "apply", "upgrade", "runs", "job", "inventory")
+EXAMPLE_STARTS = ("scaler ", "sudo ", "source ")
 # Users copy a line that has a command or a path.
 _COPIED = re.compile(r"\bscaler [a-z]|/")
 
@@ -55,25 +57,21 @@ class ScalerCommand(TyperCommand):
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
         """Return the words of the usage line after the command."""
-        arguments = [_usage(param) for param in self.get_params(ctx) if isinstance(param, TyperArgument)]
+        arguments = [usage_of(param) for param in self.get_params(ctx) if isinstance(param, TyperArgument)]
         return [self.options_metavar or "", *arguments]
 
-    def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
-        """Write the arguments and the options."""
-        for title, kind in (("Arguments", TyperArgument), ("Options", TyperOption)):
-            params = [param for param in self.get_params(ctx) if isinstance(param, kind)]
-            rows = [_row(param, ctx) for param in params if not param.hidden]
-            if rows:
-                with formatter.section(title):
-                    _write_rows(formatter, rows)
-
-    def format_help_text(self, ctx: Context, formatter: HelpFormatter) -> None:  # noqa: ARG002 - inherited
-        """Write the description."""
-        _write_description(self, formatter)
-
-    def format_epilog(self, ctx: Context, formatter: HelpFormatter) -> None:  # noqa: ARG002 - inherited
-        """Write the examples."""
+    def format_help(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """Write what most users need first: the description, the usual options and the examples."""
+        page = page_of(self)
+        self.format_usage(ctx, formatter)
+        _write_paragraphs(formatter, page.description)
+        _write_section(formatter, "Arguments", [row_of(param, ctx) for param in page.arguments])
+        _write_section(formatter, "Options", [row_of(param, ctx) for param in page.usual_options])
         _write_epilog(self, formatter)
+        for section in page.sections:
+            rows = [row_of(param, ctx) for param in section.options]
+            _write_section(formatter, section.heading, rows, section.paragraphs)
+        _write_section(formatter, "Exit codes", page.exit_codes)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Parse ``args``, and improve two kinds of usage error.
@@ -86,7 +84,7 @@ class ScalerCommand(TyperCommand):
         try:
             return super().parse_args(ctx, args)
         except typer.BadParameter as e:
-            if isinstance(e.param, TyperOption) and _allowed_range(e.param):
+            if isinstance(e.param, TyperOption) and allowed_range(e.param):
                 e.message = _range_message(e.param)
             raise
         except typer.TyperException as e:
@@ -110,6 +108,8 @@ class ScalerGroup(TyperGroup):
 
     def main(self, *args: Any, **options: Any) -> Any:  # noqa: ANN401 - inherited
         """Run the command line, or complete it for a shell."""
+        if "_SCALER_COMPLETE" in os.environ:
+            completion_init()
         if os.environ.get("_SCALER_COMPLETE") == "complete_bash":
             # bash splits a word like --cluster=prod at the equals sign.
             completion_variables = rejoin_words(os.environ)
@@ -126,22 +126,31 @@ class ScalerGroup(TyperGroup):
                 e.message += f". Options go after the command: {ctx.command_path} COMMAND {e.option_name} ..."
             raise
 
-    def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
-        """Write each command with the first paragraph of its help; those of scaler itself in sections."""
+    def format_help(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """Write the commands, each with the first paragraph of its help, and then the options."""
+        self.format_usage(ctx, formatter)
+        _write_paragraphs(formatter, page_of(self).description)
         if isinstance(self.commands, LazyCommands):
             helps = self.commands.helps()
         else:
-            helps = {name: command.help or "" for name, command in self.commands.items() if not command.hidden}
+            helps = {name: command.help or "" for name, command in self.commands.items()}
         summaries = {name: text.partition("\n\n")[0] for name, text in helps.items()}
-        width = max(map(len, summaries))
-        sections = {"Commands": tuple(summaries)} if ctx.parent else SECTIONS
-        for title, names in sections.items():
-            with formatter.section(title):
-                _write_rows(formatter, [(name.ljust(width), summaries[name]) for name in names])
-
-    def format_epilog(self, ctx: Context, formatter: HelpFormatter) -> None:  # noqa: ARG002 - inherited
-        """Write the examples."""
+        if ctx.parent:
+            _write_section(formatter, "Commands", list(summaries.items()))
+            return
+        _write_section(formatter, "First commands", [(name, summaries[name]) for name in _FIRST_COMMANDS])
         _write_epilog(self, formatter)
+        _write_section(formatter, "Usual commands", [(name, summaries[name]) for name in _USUAL_COMMANDS])
+        _write_section(formatter, "More commands (scaler help COMMAND)", list(_other_commands()))
+        options = [param for param in self.get_params(ctx) if isinstance(param, TyperOption)]
+        _write_section(formatter, "Options", [row_of(option, ctx) for option in options])
+
+
+def _other_commands() -> Iterator[tuple[str, str]]:
+    """Yield each topic with the names of the commands that scaler --help does not describe."""
+    described = {*_FIRST_COMMANDS, *_USUAL_COMMANDS}
+    for topic, names in SECTIONS.items():
+        yield topic, ", ".join(name for name in names if name not in described)
 
 
 def apply_to(app: typer.Typer) -> None:
@@ -156,102 +165,10 @@ def apply_to(app: typer.Typer) -> None:
             apply_to(group.typer_instance)
 
 
-def _placeholder(param: TyperArgument | TyperOption) -> str:
-    """Return the word that stands for the value: HOST, N, text|json."""
-    value = param.type_descriptor
-    if param.metavar:
-        # [HOST]... becomes HOST, but a list like HOST,... keeps its dots.
-        without_dots = re.sub(r"(?<!,)\.\.\.$", "", param.metavar)
-        return re.sub(r"^\[(\w+)\]$", r"\1", without_dots)
-    if isinstance(param, TyperArgument):
-        return param.name.upper()
-    if value.is_choice:
-        choices = "|".join(_choices(param))
-        if len(choices) <= _NAME_WIDTH:
-            return choices
-    if value.is_path:
-        return "PATH"
-    if value.annotation in {int, float}:
-        return "N"
-    # --resource-group gets GROUP.
-    longest_name = max(param.opts, key=len)
-    return longest_name.split("-")[-1].upper()
-
-
-def _choices(param: TyperArgument | TyperOption) -> list[str]:
-    return [str(choice) for choice in param.type_descriptor.choices or ()]
-
-
-def _usage(argument: TyperArgument) -> str:
-    """Return ``argument`` as the usage line shows it: HOST, HOST... or [HOST...]."""
-    usage = _placeholder(argument)
-    if argument.nargs != 1:
-        usage += "..."
-    return usage if argument.required else f"[{usage}]"
-
-
-def _row(param: TyperArgument | TyperOption, ctx: Context) -> tuple[str, str]:
-    """Return the two columns of ``param`` in the help: its syntax and its description."""
-    description = " ".join([param.help or "", *_notes(param, ctx)])
-    if isinstance(param, TyperArgument):
-        return _usage(param).strip("[]"), description
-    syntax = ", ".join(sorted(param.opts, key=len))
-    if negations := param.secondary_opts:
-        syntax += " / " + ", ".join(sorted(negations, key=len))
-    if not param.is_flag:
-        syntax += " " + _placeholder(param)
-    return syntax, description
-
-
-def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
-    """Return sentences on the limits and the default of ``param``."""
-    notes = []
-    # A minimum of 0 alone is not worth a note.
-    if param.min or param.max is not None:
-        notes.append(f"{_allowed_range(param).capitalize()}.")
-    # A placeholder in upper case does not list the choices itself.
-    if isinstance(param, TyperOption) and param.type_descriptor.is_choice and _placeholder(param).isupper():
-        notes.append(f"One of {', '.join(_choices(param))}.")
-    if param.required and isinstance(param, TyperOption):
-        notes.append(f"Required, unless ${param.envvar} is set." if param.envvar else "Required.")
-    elif param.envvar:
-        notes.append(f"Default: ${param.envvar}.")
-    elif default := _default(param, ctx):
-        notes.append(f"Default: {default}.")
-    return notes
-
-
-def _allowed_range(param: TyperArgument | TyperOption) -> str:
-    """Return the limits of a number, like "from 1 to 100"; empty if it has none."""
-    if param.min is None and param.max is None:
-        return ""
-    if param.max is None:
-        return f"at least {param.min}"
-    if param.min is None:
-        return f"at most {param.max}"
-    return f"from {param.min} to {param.max}"
-
-
 def _range_message(option: TyperOption) -> str:
     """Return the message for an invalid value of an option that takes a number within limits."""
     kind = "whole number" if option.type_descriptor.annotation is int else "number"
-    return f"must be a {kind}, {_allowed_range(option)}."
-
-
-def _default(param: TyperArgument | TyperOption, ctx: Context) -> str:
-    """Return the default of ``param`` as the help shows it; empty if it shows none."""
-    if isinstance(param.show_default, str):
-        return param.show_default
-    value = param.get_default(ctx, call=False)
-    if not param.show_default or value is None:
-        return ""
-    if isinstance(value, bool):
-        # Only a pair like --x / --no-x shows its default.
-        names = param.opts if value else param.secondary_opts
-        return names[0] if param.secondary_opts else ""
-    if isinstance(value, list | tuple):
-        return ", ".join(map(str, value))
-    return str(value)
+    return f"must be a {kind}, {allowed_range(option)}."
 
 
 def _wrapped(text: str, width: int) -> list[str]:
@@ -261,22 +178,36 @@ def _wrapped(text: str, width: int) -> list[str]:
 
 def _write_rows(formatter: HelpFormatter, rows: list[tuple[str, str]]) -> None:
     """Write two columns; the text of a long name begins on the next line."""
-    short_lengths = [len(name) for name, _ in rows if len(name) <= _NAME_WIDTH]
+    short_lengths = [len(name) for name, _ in rows if len(name) <= NAME_WIDTH]
     name_width = max(short_lengths, default=0) + 2
     indent = formatter.current_indent
     text_indent = indent + name_width
     for name, text in rows:
         lines = _wrapped(text, formatter.width - text_indent)
         first_line = name
-        if lines and len(name) <= _NAME_WIDTH:
+        if lines and len(name) <= NAME_WIDTH:
             first_line = name.ljust(name_width) + lines.pop(0)
         _write_lines(formatter, [first_line], indent)
         _write_lines(formatter, lines, text_indent)
 
 
-def _write_description(command: Command, formatter: HelpFormatter) -> None:
-    """Write each paragraph of the command's help, wrapped and indented."""
-    for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
+def _write_section(
+    formatter: HelpFormatter, title: str, rows: list[tuple[str, str]], paragraphs: Sequence[str] = ()
+) -> None:
+    """Write ``paragraphs`` and ``rows`` under ``title``, unless there are none."""
+    if not rows and not paragraphs:
+        return
+    with formatter.section(title):
+        for number, paragraph in enumerate(paragraphs, start=1):
+            _write_lines(formatter, _wrapped(paragraph, formatter.width - 2), indent=2)
+            if rows or number < len(paragraphs):
+                formatter.write_paragraph()
+        _write_rows(formatter, rows)
+
+
+def _write_paragraphs(formatter: HelpFormatter, paragraphs: Sequence[str]) -> None:
+    """Write each paragraph, wrapped and indented."""
+    for paragraph in paragraphs:
         formatter.write_paragraph()
         _write_lines(formatter, _wrapped(paragraph, formatter.width - 2), indent=2)
 
@@ -288,7 +219,7 @@ def _write_epilog(command: Command, formatter: HelpFormatter) -> None:
     formatter.write_paragraph()
     for paragraph in inspect.cleandoc(command.epilog).split("\n\n"):
         lines = paragraph.splitlines() if _COPIED.search(paragraph) else _wrapped(paragraph, formatter.width - 2)
-        is_example = paragraph.startswith(("scaler ", "sudo ", "source "))
+        is_example = paragraph.startswith(EXAMPLE_STARTS)
         indent = 4 if is_example else 2
         _write_lines(formatter, lines, indent)
 

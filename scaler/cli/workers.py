@@ -10,14 +10,16 @@ lazy from collections.abc import Mapping, Sequence
 import typer
 
 from scaler.cli import names
+from scaler.cli.help_page import Heading
 from scaler.cli.options import (
-    DEAD,
     Autoscaler,
     BasicChangeFlags,
     ChangeFlags,
+    Dead,
     DrainFlags,
     Hosts,
     InventoryChangeFlags,
+    MaxUnavailable,
     NewHostFlags,
     Nodes,
     Rollback,
@@ -45,41 +47,21 @@ lazy from scaler.workers.scale.rounds import SpareRounds
 
 _ADD_NODE = """Examples:
 
-scaler add-node n2 n3 n4 --cluster prod
-
 scaler add-node n2 n3 --cluster prod --plan
 
-scaler add-node n4=10.0.0.4 n5=10.0.0.5 n6 --pool web --cluster prod
-
-scaler add-node 10.0.0.17 --name n7 --user ops --key ~/.ssh/ops --cluster prod --yes
-
-scaler add-node n7.mgmt.example.com --name n7 --node-ip 10.0.0.17 --cluster prod
-
-scaler add-node ins-1a2b3c4d --pool web --key-pair skey-5e6f7a8b --cluster prod-tke"""
+scaler add-node n4=10.0.0.4 n5=10.0.0.5 --user ops --pool web --cluster prod"""
 _REMOVE_NODE = """Examples:
 
 scaler remove-node n2 n3 --cluster prod --plan
 
-scaler remove-node n2 n3 --cluster prod --timeout 10m --max-unavailable 2
+scaler remove-node n2 n3 --timeout 10m --max-unavailable 2 --cluster prod
 
-scaler remove-node n2 --cluster prod --keep-binaries
-
-scaler remove-node n4 --cluster prod --dead --yes"""
+scaler remove-node n4 --dead --cluster prod"""
 _SCALE = """Examples:
 
-scaler scale --cluster prod-tke --pool web --to 10 --plan
+scaler scale --workers 10 --cluster prod --plan
 
-scaler scale --cluster prod-tke --pool web --to +3 --verify --rollback
-
-scaler scale --cluster prod-tke --pool web --to -2 --timeout 10m
-
-scaler scale --cluster prod-tke --pool web --min 6 --max 20
-
-scaler scale --cluster prod --workers 10
-
-scaler scale --cluster prod --at-least 10
-
-scaler scale --cluster prod --pool web --to +2 --partial"""
+scaler scale --pool web --to +2 --cluster prod"""
 _PREFETCH = """Examples:
 
 scaler prefetch --cluster prod
@@ -94,7 +76,7 @@ def add_node(
     hosts: Hosts = [],  # noqa: B006 - never changed
     host_flags: NewHostFlags,
     keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Continue with the hosts or servers that pass preflight.")
+        bool, typer.Option("--keep-going", help="Continue with the hosts that pass preflight.")
     ] = False,
     pool: Annotated[str, typer.Option(help="The pool to add the nodes to.", autocompletion=names.pools)] = "",
     label: Annotated[
@@ -103,26 +85,28 @@ def add_node(
     taint: Annotated[
         list[str], typer.Option(metavar="KEY=VALUE:EFFECT", help="A taint for the Nodes; it is written to node_taints.")
     ] = [],  # noqa: B006 - never changed
-    count: Annotated[int, typer.Option(min=1, help="Managed cluster: the same as scale --to +N.")] = 1,
-    autoscaler: Autoscaler = None,
-    rollback: Rollback = False,
     verify: Verify = False,
     server_flags: ServerFlags,
     flags: ChangeFlags,
 ) -> None:
     """Add workers to a cluster.
 
-    Run preflight, join all hosts at once, run smoke tests, then write the inventory. On a managed cluster, add
-    nodes to a pool, as scale does. On ACK and TKE, HOST is the ID of an existing server: its system disk is erased.
+    scaler checks the hosts, joins them in parallel, runs smoke tests on the new nodes, and writes them into the
+    inventory. A host of the inventory must be in the group standby or workers.
 
-    Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
+    Managed clusters:
+    To add new machines, use scaler scale. On ACK and TKE, this command adds existing servers to --pool. HOST is then
+    the ID of a server, and its system disk is erased.
+
+    Exit code 0: all nodes joined. 2: only some joined, or a part is not done or not verified. 4: a host or the cluster
+    failed preflight, and nothing was changed. 9: no node joined.
     """
     with changing("add-node", flags) as command:
         managed = inventories.read_managed(flags.cluster)
-        if managed is None or not hosts:
-            server_flags.must_be_unset()
+        if not hosts:
+            raise _no_hosts_error(pool or ("POOL" if managed else ""))
         if managed is None:
-            _require_hosts(hosts, pool)
+            server_flags.must_be_unset()
             marks = named_hosts.parse_marks(label, taint)
             _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, marks, keep_going=keep_going)
         elif label or taint:
@@ -135,28 +119,21 @@ def add_node(
                 f"cluster {managed.name} is of kind {managed.settings.kind}: name the pool with --pool",
                 hint="list the pools: scaler pool list; for a new machine: scaler scale --pool POOL --to +1",
             )
-        elif hosts:
-            for_sizes = {"--count": count != 1, "--autoscaler": autoscaler, "--rollback": rollback}
-            _refuse(for_sizes, "this command adds existing servers")
+        else:
             how = server_flags.to_options(hosts)._replace(keep_going=keep_going, verify=verify)
             doing = f"add-node {' '.join(hosts)} --pool {pool}"
             for attempt in command.attempts():
                 with attempt, command.locked_managed(doing, managed) as session:
                     plan = add_workers(session, pool, hosts, how)
                     command.carry_out_managed(session, plan)
-        else:
-            options = cloud_scale.ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
-            _scale_pool(command, managed, f"add-node --pool {pool} --count {count}", pool, f"+{count}", options)
 
 
-def _require_hosts(hosts: Sequence[str], pool: str) -> None:
-    """Refuse add-node on a self-managed cluster if it has no hosts."""
-    if not hosts:
-        command = f"scaler scale --pool {shlex.quote(pool)} --to +1" if pool else "scaler scale --workers +1"
-        raise InputError(
-            "name the hosts that become workers of this self-managed cluster",
-            hint=f"scaler add-node HOST; or take any host on standby: {command}",
-        )
+def _no_hosts_error(pool: str) -> InputError:
+    """Return the error of add-node without hosts, with the command that chooses a machine itself."""
+    command = f"scaler scale --pool {shlex.quote(pool)} --to +1" if pool else "scaler scale --workers +1"
+    return InputError(
+        "name the hosts that become workers", hint=f"scaler add-node HOST; or to add any machine: {command}"
+    )
 
 
 def _add_hosts(
@@ -176,18 +153,18 @@ def remove_node(
     *,
     nodes: Nodes,
     drain_flags: DrainFlags,
-    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
-    dead: Annotated[bool, typer.Option("--dead", help=f"Self-managed cluster: the hosts are {DEAD}")] = False,
+    max_unavailable: MaxUnavailable = 1,
+    dead: Dead = False,
     to_standby: Annotated[
         bool,
         typer.Option(
             "--keep-binaries",
-            help="Self-managed cluster: keep binaries and images for a quick join. Hosts go to standby either way.",
+            help="Keep binaries and images, so that the host joins again quickly.",
         ),
     ] = False,
     keep: Annotated[
         bool | None,
-        typer.Option(
+        Heading.CLOUDS.option(
             "--keep-instances/--terminate-instances",
             help="ACK, TKE: keep the instances running, or not. Default: keep those added as existing servers.",
         ),
@@ -197,10 +174,15 @@ def remove_node(
 ) -> None:
     """Remove workers from a cluster.
 
-    Drain them, delete their Nodes, reset the hosts, and move them to standby. On a managed cluster, terminate their
-    instances and reduce the pool's size; a server that was added by its ID is kept.
+    scaler drains the nodes, deletes them from the cluster, resets the hosts, and moves them to the group standby.
 
-    Exit code 0: all are removed. 2: some are. 4: a check failed, nothing was changed.
+    Managed clusters:
+    After the drain, the machines are terminated and the pool's size is reduced. A server that was added by its ID is
+    kept. --dead and --keep-binaries are refused.
+
+    Exit code 0: all nodes are removed, now or by an earlier run. 2: only some are removed, or a part is not done. 3: a
+    name is unknown, or is a master. 4: a pod needs a drain option, or a host does not answer; nothing was changed. 9:
+    no node was removed.
     """
     with changing("remove-node", flags) as command:
         drain = drain_flags.to_drain()
@@ -240,56 +222,61 @@ def _remove_from_pools(
 
 def scale(
     *,
-    pool: Annotated[
-        str, typer.Option(help="The pool: its name, or on a managed cluster its ID.", autocompletion=names.pools)
-    ] = "",
+    pool: Annotated[str, typer.Option(help="The pool to scale.", autocompletion=names.pools)] = "",
     to: Annotated[
         str, typer.Option(metavar="SIZE", help="The size of --pool, like 10, or a change, like +3 or -2.")
     ] = "",
-    workers: Annotated[
-        str, typer.Option(metavar="SIZE", help="Self-managed cluster: like --to, but for all workers, without --pool.")
-    ] = "",
+    workers: Annotated[str, typer.Option(metavar="SIZE", help="Like --to, but for all workers, without --pool.")] = "",
     at_least: Annotated[
-        int | None, typer.Option(min=0, help="Add nodes if the pool has fewer; without --pool, count all workers.")
+        int | None,
+        Heading.SCRIPTS.option(min=0, help="Add nodes if the pool has fewer; without --pool, count all workers."),
     ] = None,
     at_most: Annotated[
-        int | None, typer.Option(min=0, help="Remove nodes if the pool has more; without --pool, count all workers.")
+        int | None,
+        Heading.SCRIPTS.option(min=0, help="Remove nodes if the pool has more; without --pool, count all workers."),
     ] = None,
     least: Annotated[
-        int | None, typer.Option("--min", min=0, help="Managed cluster: set the autoscaler's minimum, and grow to it.")
+        int | None, Heading.CLOUDS.option("--min", min=0, help="Set the autoscaler's minimum, and grow to it.")
     ] = None,
     most: Annotated[
         int | None,
-        typer.Option("--max", min=1, help="Managed cluster: set the autoscaler's maximum, and shrink to it."),
+        Heading.CLOUDS.option("--max", min=1, help="Set the autoscaler's maximum, and shrink to it."),
     ] = None,
     partially: Annotated[
         bool,
-        typer.Option(
+        Heading.SCRIPTS.option(
             "--partial",
-            help="Self-managed cluster: continue if too few hosts can be added or removed; includes --partial-shrink.",
+            help="Continue if too few hosts can be added; includes --partial-shrink.",
         ),
     ] = False,
     partial_shrink: Annotated[
-        bool, typer.Option("--partial-shrink", help="Remove as many nodes as is safe if not all can be removed.")
+        bool,
+        Heading.SCRIPTS.option("--partial-shrink", help="Remove as many nodes as is safe if not all can be removed."),
     ] = False,
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
     verify: Verify = False,
     provider_picks: Annotated[
-        bool, typer.Option("--provider-picks", help="Managed cluster: the provider chooses the instances; no drain.")
+        bool,
+        Heading.CLOUDS.option("--provider-picks", help="Let the cloud choose the machines to remove, without a drain."),
     ] = False,
     drain_flags: DrainFlags,
-    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    max_unavailable: MaxUnavailable = 1,
     flags: ChangeFlags,
 ) -> None:
     """Set the number of workers, or of nodes in a pool.
 
-    When it shrinks, unhealthy nodes are removed first, then those that are cheapest to drain, and zones stay balanced;
-    the annotations of autoscalers are respected. A self-managed cluster takes hosts from standby, and returns them
-    there after a reset; hosts with power settings are powered on, and shut down with standby_power: off.
+    scaler takes hosts from the group standby, and returns them there after a drain and a reset. It removes unhealthy
+    nodes first, then those that are cheapest to drain, and keeps the zones balanced. Hosts with power settings are
+    powered on, and with standby_power: off they are shut down again.
 
-    Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
-    too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
+    Managed clusters:
+    The cloud creates and terminates the machines of --pool, which is a name or an ID. --workers and --partial are
+    refused. If no node is new, --verify tests all nodes of the pool.
+
+    Exit code 0: the size is reached. 2: the size is only partly reached, or some nodes failed the smoke tests. 4: too
+    few hosts pass preflight, or too few nodes can be drained. 5: the size is outside the limits, or the pool is
+    autoscaled. 9: a step failed. 13 to 21: the cloud returned an error.
     """
     with changing("scale", flags) as command:
         drain = drain_flags.to_drain()
@@ -400,9 +387,10 @@ def prefetch(
 ) -> None:
     """Copy binaries and images to hosts on standby.
 
-    They join within seconds later.
+    A later join then has nothing to copy. Hosts that do not answer are left out.
 
-    Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
+    Exit code 0: all hosts have the files. 2: only some have them. 4: no host could be reached. 9: the copy failed on
+    all hosts.
     """
     with changing("prefetch", flags) as command:
         for attempt in command.attempts():

@@ -70,7 +70,7 @@ _REMOVAL = (*_CHANGE, "match", "drain")
 _COMMANDS = {
     "pool list, pool show": ("read",),
     "status": ("read", "nodes", "status"),
-    "scale up, add-node": (*_CHANGE, "match", "set-size"),
+    "scale up": (*_CHANGE, "match", "set-size"),
     "scale down, remove-node": (*_REMOVAL, "remove-instances"),
     "replace-node": (*_REMOVAL, "set-size", "set-autoscaling", "remove-instances"),
     "pool create": (*_CHANGE, "create"),

@@ -286,7 +286,7 @@ def read_cluster(name: str) -> Cluster:
     if managed is not None:
         raise NotOfferedError(
             f"cluster {managed.name} is of kind {managed.settings.kind}: its machines are the cloud's",
-            hint="its nodes change by add-node --pool, scale, remove-node and pool",
+            hint="its nodes change by scale, remove-node and pool",
         )
     cluster = inventory_reading.read(place_of(name))
     _must_have_drivers(cluster)

@@ -63,7 +63,7 @@ def test_verify_adds_smoke_tests_as_the_last_step(rig: Rig) -> None:
     def planned(*argv: str) -> list[str]:
         return [step["step"] for step in rig.run(*argv, "--verify", "--plan")["data"]["plan"]["steps"]]
 
-    grown = planned("add-node", "--pool", "web", "--count", "2")
+    grown = planned("scale", "--pool", "web", "--to", "+2")
     assert grown == ["pool_sized", "pool_nodes_ready", "pool_nodes_verified"]
     # TKE copies only native pools.
     more = {"more": {"type": "Native", "native": NATIVE}} if rig.provider.kind == "tke" else {}
@@ -78,8 +78,8 @@ def test_the_same_size_changes_nothing(rig: Rig) -> None:
     assert (envelope["data"]["changed"], rig.sizes()) == (False, [])
 
 
-def test_a_count_is_sent_as_an_absolute_size(rig: Rig) -> None:
-    rig.run("add-node", "--pool", "web", "--count", "2", "--yes")
+def test_a_relative_size_is_sent_as_an_absolute_size(rig: Rig) -> None:
+    rig.run("scale", "--pool", "web", "--to", "+2", "--yes")
     assert rig.sizes() == [5]
 
 

@@ -74,7 +74,7 @@ def test_refuses_a_size_that_would_terminate_nodes_of_the_fullest_zone(rig: Rig)
     leaving = [node for nodes in per_zone.values() for node in nodes[1:]]
     rig.run("remove-node", *leaving, "--max-unavailable", "6", "--yes")
     assert spread(pool) == [4, 1, 1]
-    for command in (("scale", "--pool", "zonal", "--to", "9"), ("add-node", "--pool", "zonal", "--count", "3")):
+    for command in (("scale", "--pool", "zonal", "--to", "9"), ("scale", "--pool", "zonal", "--to", "+3")):
         envelope = rig.run(*command, "--yes", exit_code=5)
         assert (
             "3 in each zone, and zone europe-west3-a has 4: the cloud would terminate the rest"

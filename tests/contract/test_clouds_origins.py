@@ -68,7 +68,7 @@ def test_the_checks_fail_while_origins_cannot_be_read(rig: Rig, fault: str) -> N
     commands = rig.run("pool", "check", exit_code=4)["data"]["commands"]
     lacking = {each["command"] for each in commands if each["missing"]}
     assert {"scale down, remove-node", "replace-node", "pool delete", "pool replace"} <= lacking
-    assert "scale up, add-node" not in lacking
+    assert "scale up" not in lacking
     assert ORIGINS in rig.run("job", "check", exit_code=4)["error"]["message"]
 
 

@@ -133,7 +133,7 @@ def test_the_plan_refuses_servers_that_cannot_join(rig: Rig) -> None:
     message = add(rig, good, *bad, exit_code=4)["error"]["message"]
     assert [name for name in (good, *bad) if name in message] == bad
     (rig.home / "weak").write_text("password")
-    for wrong in (good, "n1=10.0.0.1", "--count=2", "--rollback", "--password-file=weak", "--password-file=none"):
+    for wrong in (good, "n1=10.0.0.1", "--password-file=weak", "--password-file=none"):
         add(rig, good, wrong, exit_code=3)
     assert rig.provider.requests(*ADDITIONS) == []
 

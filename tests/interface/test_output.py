@@ -156,7 +156,7 @@ def test_a_cluster_without_an_inventory_is_an_input_error(monkeypatch: pytest.Mo
 
 
 def test_an_unknown_option_ends_with_2() -> None:
-    assert CliRunner().invoke(app, ["status", "--nope"]).exit_code == 2
+    assert CliRunner().invoke(app, ["status", "--nope"]).exit_code == 3
 
 
 @pytest.mark.ansible

@@ -131,10 +131,8 @@ def _given_cluster() -> str:
 
 
 def _given_size() -> str:
-    """Return the size that the running command requests with --to, --workers or --count, like 10 or +3."""
+    """Return the size that the running command requests with --to or --workers, like 10 or +3."""
     options = _given_options()
-    if "count" in options:
-        return f"+{options['count']}"
     return str(options.get("to") or options.get("workers") or "")
 
 

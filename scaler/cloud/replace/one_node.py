@@ -35,7 +35,8 @@ def begin(session: CloudSession, name: str) -> Replacement:
         why = "was added as an existing server" if instance and instance.attached else "is terminated already"
         raise GuardError(
             f"the machine of {name} {why}: it is not part of the size of pool {pool.name}",
-            hint=f"add a node if one is missing: scaler add-node --pool {pool.name}; then: scaler remove-node {name}",
+            hint=f"add a node if one is missing: scaler scale --pool {pool.name} --to +1; "
+            f"then: scaler remove-node {name}",
         )
     pool_rules.must_be_idle(pool)
     recipe.must_be_countable(pool)

@@ -179,7 +179,7 @@ def test_a_second_operator_is_refused_while_the_first_one_works(live: FakeSessio
 
 
 def test_without_a_cluster_the_command_line_is_wrong() -> None:
-    assert CliRunner().invoke(app, ["add-node", "n1"], env={"SCALER_CLUSTER": ""}).exit_code == 2
+    assert CliRunner().invoke(app, ["add-node", "n1"], env={"SCALER_CLUSTER": ""}).exit_code == 3
 
 
 def test_without_a_writable_state_directory_there_is_a_plan_but_no_change(

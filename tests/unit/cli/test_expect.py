@@ -234,7 +234,7 @@ def test_the_plan_shows_a_risky_option_that_no_pod_needs(option: str) -> None:
 @pytest.mark.parametrize("text", ["", " ", "null", "0" * 15, "0" * 17, "g" * 16])
 def test_a_malformed_digest_is_a_usage_error(text: str) -> None:
     result = invoke_cli("add-node", "w6", "--yes", "--expect", text)
-    assert (result.exit_code, result.stderr) == (2, naming("--expect", "16"))
+    assert (result.exit_code, result.stderr) == (3, naming("--expect", "16"))
 
 
 @pytest.mark.usefixtures("fleet")

@@ -46,7 +46,7 @@ def test_help_explains(command: str, words: tuple[str, ...]) -> None:
 )
 def test_a_usage_error_has_advice(line: str, advice: str) -> None:
     done = CliRunner().invoke(app, line.split(), prog_name="scaler")
-    assert (done.exit_code, done.stderr) == (2, naming(advice))
+    assert (done.exit_code, done.stderr) == (3, naming(advice))
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("5m", 300), ("1h30m", 5400), ("45", 45), ("30.5", 30.5)])

@@ -38,7 +38,7 @@ FIELDS |= {"named": "--loadbalancer 7", "even": " --allow-even"}
 LABELS = re.compile(r"# |gauge: |scaler job 7 of cluster |scaler (lab|adopt)( 7)?$")
 # The commands check these themselves, after the parser.
 NEEDS_ONE_OF = {
-    "add-node": ("hosts", "pool"),
+    "add-node": ("hosts",),
     "runs prune": ("older_than", "keep"),
     "scale": ("to", "workers", "at_least", "at_most", "least", "most"),
     "pool autoscale": ("least", "most", "off"),

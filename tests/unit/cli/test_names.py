@@ -133,6 +133,13 @@ def test_the_script_is_for_the_given_shell(shell: str, start: str) -> None:
     assert CliRunner().invoke(app, ["completion", shell]).stdout.startswith(start)
 
 
+def test_install_completion_adds_the_script_to_the_shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("typer._completion_shared._get_shell_name", lambda: "bash")
+    assert CliRunner().invoke(app, ["--install-completion"], prog_name="scaler").exit_code == 0
+    assert "scaler.sh" in (tmp_path / ".bashrc").read_text()
+
+
 def test_bash_accepts_its_script() -> None:
     script = CliRunner().invoke(app, ["completion", "bash"]).stdout
     done = subprocess.run(["bash", "-c", f"{script}\ncomplete -p scaler"], capture_output=True, text=True, check=True)
@@ -155,5 +162,5 @@ def test_zsh_completes_from_the_first_tab_on(tmp_path: Path) -> None:
 def test_help_and_version_are_commands_too() -> None:
     run = CliRunner().invoke
     assert run(app, ["help", "job", "run"]).stdout == run(app, ["job", "run", "--help"], prog_name="scaler").stdout
-    assert run(app, ["help", "nope"]).exit_code == 2
+    assert run(app, ["help", "nope"]).exit_code == 3
     assert run(app, ["version"]).stdout == run(app, ["--version"]).stdout

@@ -97,7 +97,7 @@ job run reboot-m2                    |                    | rebooted=m2   | ok  
 """  # noqa: E501 - one row for each command
 MANAGED = """
 command                             | given | effect            | web-1 down | web-1 cordoned | full            | web-1 unfinished | responses lost
-add-node --pool web --count 1       |       | web=4 db=1        | ok         | ok             | ok              | ok               | ok
+scale --pool web --to +1            |       | web=4 db=1        | ok         | ok             | ok              | ok               | ok
 remove-node web-1                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok               | ok
 remove-node web-2                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok               | ok
 replace-node web-2                  |       | web=3 db=1 -web-2 | ok         | ok             | ok              | ok               | ok

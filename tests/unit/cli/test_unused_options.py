@@ -34,13 +34,13 @@ NEW = "--prepare --commit --allow-untested"
 OPTIONS = {
     ("own", "add-node w6"): (
         f"--name --pool --label --taint --keep-going {NEW}",
-        "--count --autoscaler --rollback --verify --user --port --key --ssh-config",
+        "--verify --user --port --key --ssh-config",
         f"--node-ip {SERVER}",
     ),
-    ("cloud", "add-node --pool web"): (
-        f"{POOL} --count",
-        f"{HOST} --keep-going {NEW}",
-        f"{SERVER} --label --taint",
+    ("cloud", "add-node i-1 --pool web"): (
+        f"--pool --verify --keep-going {SERVER}",
+        f"{HOST} {NEW}",
+        "--label --taint",
     ),
     ("own", "remove-node w1"): (
         f"{DRAIN} --keep-cordon --max-unavailable --dead --keep-binaries --commit",
@@ -131,9 +131,9 @@ def test_each_option_is_used_or_gets_a_warning_or_is_refused(cluster: str, kind:
 @pytest.mark.parametrize(
     ("kind", "line", "unused"),
     [
-        ("own", "add-node w6 --count 5 --rollback --autoscaler pin", {"--count", "--rollback", "--autoscaler"}),
-        ("cloud", "add-node --pool web --keep-going --user ops", {"--keep-going", "--user"}),
-        ("cloud", "add-node --pool web --verify --allow-untested", set()),
+        ("own", "add-node w6 --verify --user ops", {"--verify", "--user"}),
+        ("cloud", "scale --pool web --to +1 --prepare --commit", {"--prepare", "--commit"}),
+        ("cloud", "scale --pool web --to +1 --verify --allow-untested", set()),
         ("cloud", "pool create db --like web --size 1 --allow-untested", {"--allow-untested"}),
     ],
 )

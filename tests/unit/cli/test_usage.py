@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 
 import pytest
+from typer.core import TyperOption
 from typer.testing import CliRunner
 
 from scaler import assets
+from scaler.cli.help_page import Heading, page_of
 from scaler.cli.main import app
 from scaler.cli.usage import SECTIONS
+from scaler.errors import error_class
 from tests.unit.cli.command_tree import COMMANDS, help_of
 
 
@@ -25,7 +28,8 @@ def test_help_has_no_notation_of_the_parser(path: str) -> None:
 def test_nothing_is_cut_off_and_examples_stay_on_one_line(path: str, columns: int) -> None:
     command, text = COMMANDS[path], help_of(path, columns)
     sentences = [getattr(param, "help", "") for param in command.params]
-    sentences += [child.help.partition("\n\n")[0] for child in getattr(command, "commands", {}).values()]
+    if path:
+        sentences += [child.help.partition("\n\n")[0] for child in getattr(command, "commands", {}).values()]
     for sentence in sentences:
         assert sentence
         assert " ".join(sentence.split()) in " ".join(text.split())
@@ -34,21 +38,41 @@ def test_nothing_is_cut_off_and_examples_stay_on_one_line(path: str, columns: in
 
 
 def test_help_has_each_command_in_one_section() -> None:
-    assert sorted(name for names in SECTIONS.values() for name in names) == sorted(
-        path for path in COMMANDS if path and " " not in path
-    )
-    titles = re.findall(r"^(\w[\w ]*):$", help_of(""), re.MULTILINE)
-    assert titles == [
-        "Options",
-        "Workers",
-        "Maintain",
-        "Control plane",
-        "API endpoint",
-        "Inspect",
-        "Automate",
-        "Set up",
-    ]
+    names = sorted(name for names in SECTIONS.values() for name in names)
+    assert names == sorted(path for path in COMMANDS if path and " " not in path)
+    assert set(names) <= set(re.findall(r"[\w-]+", help_of("")))
     assert "Commands:" in help_of("runs")
+
+
+def test_the_first_screen_begins_with_the_first_day_and_has_no_rare_command() -> None:
+    lines = help_of("").splitlines()
+    first_screen = "\n".join(lines[:24])
+    assert re.findall(r"(?m)^  ([a-z-]+)  ", first_screen)[:3] == ["adopt", "add-node", "add-master"]
+    assert not re.findall(r"\b(lab|defrag|lint|prefetch|unlock)\b", first_screen.replace(str(assets.DOCS), ""))
+    assert len(lines) <= 40
+
+
+def usual_part(path: str) -> str:
+    return re.split(rf"\n\n(?:{'|'.join(Heading)}|Exit codes):\n", help_of(path))[0]
+
+
+@pytest.mark.parametrize("path", [path for path in COMMANDS if path not in {"inventory new", "job install"}])
+def test_the_usual_part_of_the_help_fits_a_screen(path: str) -> None:
+    assert len(usual_part(path).splitlines()) <= 40
+
+
+@pytest.mark.parametrize("path", ["add-node", "remove-node", "replace-node", "scale", "add-master"])
+def test_the_usual_part_has_nothing_about_clouds_or_losses(path: str) -> None:
+    assert not re.findall(r"(?i)cloud|managed|\bACK|TKE|erased|--allow-|--force", usual_part(path))
+
+
+@pytest.mark.parametrize("path", COMMANDS)
+def test_exit_codes_are_a_table_of_codes_that_exist(path: str) -> None:
+    page = page_of(COMMANDS[path])
+    numbers = {int(number) for codes, _ in page.exit_codes for number in re.findall(r"\d+", codes)}
+    assert {number for number in numbers - {0} if error_class(number).exit_code != number} == set()
+    assert "Exit code " not in help_of(path)
+    assert [meaning for _, meaning in page.exit_codes if re.search(r"\d: ", meaning)] == []
 
 
 def test_the_path_of_the_documentation_stays_on_one_line() -> None:
@@ -62,23 +86,35 @@ def test_usage_shows_which_arguments_are_optional_and_repeat() -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "kind", "options"),
+    ("path", "heading", "options"),
     [
-        ("add-node", "Managed", {"count", "autoscaler", "rollback", "verify"}),
-        ("remove-node", "Managed", {"autoscaler"}),
-        ("remove-node", "Self-managed", {"dead", "keep-binaries"}),
-        ("scale", "Managed", {"autoscaler", "rollback", "verify", "provider-picks", "min", "max"}),
-        ("scale", "Self-managed", {"workers", "partial"}),
+        ("add-node", "Managed clusters", "verify password-file key-pair security-group hostname resend"),
+        ("add-node", "New hosts", "name user port key node-ip ssh-config prepare"),
+        ("remove-node", "Managed clusters", "keep-instances autoscaler"),
+        ("scale", "Managed clusters", "min max autoscaler rollback verify provider-picks"),
+        ("certs renew", "Accepted losses and risks", "allow-runtime-restart"),
     ],
 )
-def test_options_for_one_kind_of_cluster_are_marked(path: str, kind: str, options: set[str]) -> None:
-    assert set(re.findall(rf"^  --([a-z-]+)(?: \S+)?\s+{kind} cluster:", help_of(path), re.MULTILINE)) == options
+def test_options_stand_under_their_heading(path: str, heading: str, options: str) -> None:
+    section = re.split(r"\n\S", help_of(path).partition(f"\n{heading}:")[2])[0]
+    assert re.findall(r"(?m)^  --([a-z-]+)(?: \S+)?(?:  | / |$)", section) == options.split()
+
+
+def test_every_option_that_accepts_a_loss_stands_under_that_heading() -> None:
+    options = [param for command in COMMANDS.values() for param in command.params if isinstance(param, TyperOption)]
+    accepting = [option for option in options if option.opts[0].startswith(("--allow-", "--force"))]
+    assert {option.rich_help_panel for option in accepting} == {Heading.RISKS}
+
+
+@pytest.mark.parametrize("line", ["nope", "--nope", "status --nope", "job nope", "remove-node -c prod", "add-node"])
+def test_a_wrong_command_line_ends_with_3_and_not_as_partly_done(line: str) -> None:
+    assert CliRunner().invoke(app, line.split()).exit_code == 3
 
 
 @pytest.mark.parametrize("path", [path for path, each in COMMANDS.items() if "plan" in {p.name for p in each.params}])
 def test_dry_run_suggests_plan(path: str) -> None:
     done = CliRunner().invoke(app, [*path.split(), "--dry-run"])
-    assert done.exit_code == 2
+    assert done.exit_code == 3
     assert "--plan" in done.stderr
 
 
@@ -87,16 +123,11 @@ def test_plan_is_not_suggested_where_there_is_none() -> None:
 
 
 def test_a_number_out_of_range_is_refused_in_words() -> None:
-    done = CliRunner().invoke(app, ["add-node", "--cluster", "prod", "--count", "0"])
+    done = CliRunner().invoke(app, ["snapshot", "--cluster", "prod", "--keep", "0"])
     assert (done.exit_code, done.stderr.splitlines()[-1]) == (
-        2,
-        "Error: Invalid value for '--count': must be a whole number, at least 1.",
+        3,
+        "Error: Invalid value for '--keep': must be a whole number, at least 1.",
     )
-
-
-def test_the_commands_for_etcd_data_are_listed_under_the_control_plane() -> None:
-    section = help_of("").partition("Control plane:")[2].partition("\n\n")[0]
-    assert {"snapshot", "restore", "defrag"} <= set(re.findall(r"^  (\S+)", section, re.MULTILINE))
 
 
 def test_an_option_that_takes_a_list_shows_that() -> None:

@@ -97,7 +97,7 @@ def test_machines_and_nodes_must_match(managed: Managed, fault: str) -> None:
     data = checked(managed, 4)
     (failed,) = [each for each in data["checks"] if each["state"] == "failed"]
     assert "web-2" in failed["message"]
-    assert lacking(data) == {*DRAINING, "scale up, add-node"}
+    assert lacking(data) == {*DRAINING, "scale up"}
 
 
 def test_what_limits_only_one_pool_is_a_warning(managed: Managed) -> None:

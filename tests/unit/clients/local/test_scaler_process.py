@@ -104,7 +104,7 @@ def test_a_process_runs_this_scaler_and_returns_its_envelope() -> None:
 
 def test_a_process_without_an_envelope_has_an_exit_code() -> None:
     result = ScalerProcess(["no-such-command"]).wait()
-    assert (result.exit_code, result.envelope, result.data) == (2, None, {})
+    assert (result.exit_code, result.envelope, result.data) == (3, None, {})
 
 
 def test_a_process_that_has_ended_can_be_stopped() -> None:
