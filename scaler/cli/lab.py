@@ -34,6 +34,7 @@ Name = Annotated[
         "--name",
         "--cluster",
         "-c",
+        metavar="NAME",
         help="Name of the lab; labs are independent of each other.",
         autocompletion=names.labs,
     ),
