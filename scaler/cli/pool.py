@@ -248,8 +248,8 @@ def delete(*, pool: Pool, drain_flags: DrainFlags, flags: BasicChangeFlags) -> N
 
     All its nodes are cordoned and drained first. The plan warns of jobs that scale the pool.
 
-    Exit code 0: the pool is deleted. 4: a pod needs a drain option. 5: the pool is the last one, or is protected from
-    deletion. 9: a node could not be drained.
+    Exit code 0: the pool is deleted. 4: a pod needs a drain option. 5: the pool is protected from deletion, or it is
+    the last one and no other node takes pods. 9: a node could not be drained.
     """
     with changing("pool delete", flags) as command:
         known = require_managed(flags.cluster)
@@ -271,10 +271,10 @@ def autoscale(
     ] = False,
     flags: BasicChangeFlags,
 ) -> None:
-    """Set the limits of the cloud's autoscaler for a pool, or disable it.
+    """Enable the cloud's autoscaler for a pool and set its limits, or disable it.
 
     A limit that you omit stays as it is. Limits that would change the size now are refused: set those with scaler scale
-    --min and --max.
+    --min and --max, which does not enable the autoscaler.
 
     Exit code 0: the limits are set. 5: the size is outside the limits. 20: the cloud does not support --off, like EKS.
     """
