@@ -71,7 +71,7 @@ def page_of(command: Command) -> HelpPage:
     headings = [*(heading for heading in options if heading not in Heading), *Heading]
     sections = {f"{heading}:": Section(heading, [], options[heading]) for heading in headings}
     description = []
-    exit_codes = []
+    exit_codes: list[tuple[str, str]] = []
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         first_line, _, rest = paragraph.partition("\n")
         text = " ".join(paragraph.split())
