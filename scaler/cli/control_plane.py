@@ -98,8 +98,8 @@ def add_master(
     """Add masters to a cluster.
 
     To go from one master to three, give both hosts. With --vip, --loadbalancers or --address, the nodes are then moved
-    to that endpoint. The API stays available, unless the only etcd member needs TLS first: then it is down for some
-    seconds.
+    to that endpoint. The API stays available, unless the only etcd member needs TLS first, or the only API server does
+    not reload a new certificate: then it is down for some seconds.
 
     Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
 

@@ -35,7 +35,8 @@ def set_endpoint(
     """Move the cluster to a VIP or a load balancer.
 
     scaler adds the new name to the API servers' certificates, sets up the load balancers, and moves one node, then the
-    others in batches. The old endpoint keeps working, workloads keep running, and tokens stay valid.
+    others in batches. The old endpoint keeps working, workloads keep running, and tokens stay valid. An API server that
+    does not reload its certificate is restarted; if it is the only one, the API is down meanwhile.
 
     Details:
     New load balancers listen on port 6443. On masters they use 8443, or 16443 if local_api_port is 8443. Those of the
