@@ -149,6 +149,12 @@ class Committer:
                 error.message = f"the inventory was changed, but not committed: {error.message}"
                 raise error
             changed = self._tree.changed(self._files)
+            # The first restore creates this file. Other checkouts need it, and it has no secret.
+            fenced_file = fenced.path_of(self._cluster).resolve()
+            if fenced_file not in self._files:
+                new_files = self._tree.changed_or_new([fenced_file])
+                self._tree.track(new_files)
+                changed += new_files
             return self._tree.commit(changed, message, fallback_email="scaler@localhost") if changed else ""
         except ProcessError as e:
             raise self._commit_error(e, subject) from e

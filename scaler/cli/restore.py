@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import BasicChangeFlags
+from scaler.cli.options import InventoryChangeFlags
 from scaler.cli.run_change import changing
 lazy from scaler.maintenance.restore import planning
 lazy from scaler.maintenance.restore.planning import RestoreRequest
@@ -42,7 +42,7 @@ def restore(
             autocompletion=names.standby,
         ),
     ] = [],  # noqa: B006 - never changed
-    flags: BasicChangeFlags,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Restore a control plane that has lost quorum or its data.
 

@@ -64,6 +64,11 @@ class WorkTree:
         inside = (file for file in files if file.is_relative_to(self.root))
         return [file for file in inside if self._git("status", "--porcelain", "-uall", "--", str(file)).out]
 
+    def track(self, files: Iterable[Path]) -> None:
+        """Let git track ``files``, so that they can be committed."""
+        for file in files:
+            self._git("add", "--intent-to-add", "--", str(file))
+
     def commit(self, files: Sequence[Path], message: str, *, fallback_email: str) -> str:
         """Commit ``files``, as scaler if git has no identity; return the commit's ID. Raises ProcessError."""
         known = all(not self._git("var", f"GIT_{who}_IDENT", check=False).status for who in ("AUTHOR", "COMMITTER"))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.clients.kube import journals
+from scaler.clients.local import process
 from scaler.inventory import fenced
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.restore import FIRST_CLUSTER
@@ -54,6 +55,22 @@ def test_the_survivor_continues_with_its_writes_at_a_higher_revision(build: Buil
     assert fenced.read(cluster.context.cluster) == {"10.0.0.1": "m1", "10.0.0.2": "m2"}
     assert (cluster.lb_hosts.vrrp["m3"].priority, cluster.etcd_conf["m3"]) == (254, naming("existing"))
     assert (data["later"]["m1"], data["later"]["etcd"]) == (naming("reinstall"), naming("add-master"))
+
+
+def test_commit_includes_the_new_list_of_fenced_hosts(build: Build) -> None:
+    cluster = build(**ON_MASTERS)
+    cluster.power_off("m1", "m2")
+    inventory = cluster.context.cluster
+
+    def git(*words: str) -> str:
+        identity = ("-c", "user.name=ops", "-c", "user.email=ops@example.com")
+        return process.run(["git", *identity, *words], cwd=inventory.directory).out
+
+    git("init")
+    git("add", str(inventory.hosts_file))
+    git("commit", "-m", "Begin")
+    commit = run("restore", "--dead-hosts", "m1,m2", "--commit")["commit"]
+    assert set(git("show", "--name-only", "--format=", commit).split()) == {"fenced.txt", inventory.hosts_file.name}
 
 
 def test_the_survivor_with_the_newest_log_is_the_source(build: Build) -> None:
