@@ -10,6 +10,7 @@ lazy from collections.abc import Mapping
 
 import typer
 
+from scaler.cli.help_page import Heading
 from scaler.cli.options import (
     ClusterFlags,
     Format,
@@ -73,7 +74,9 @@ def new(
     loadbalancers: Annotated[
         list[str], typer.Option(metavar=_HOSTS, help="Hosts with HAProxy or nginx in front of the API servers.")
     ] = [],  # noqa: B006 - as above
-    etcd: Annotated[list[str], typer.Option(metavar=_HOSTS, help="Members of etcd, if it is not on the masters.")] = [],  # noqa: B006 - as above
+    etcd: Annotated[
+        list[str], Heading.MORE.option(metavar=_HOSTS, help="Members of etcd, if it is not on the masters.")
+    ] = [],  # noqa: B006 - as above
     vip: Annotated[
         str,
         typer.Option(
@@ -84,23 +87,31 @@ def new(
     ] = "",
     node_ip: Annotated[
         list[str],
-        typer.Option(metavar="NAME=ADDRESS,…", help="Addresses in the cluster, if they are not those for SSH."),
+        Heading.MORE.option(metavar="NAME=ADDRESS,…", help="Addresses in the cluster, if they are not those for SSH."),
     ] = [],  # noqa: B006 - as above
     from_kubeconfig: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Read hosts, versions and networks from the API of an existing cluster."),
+        Heading.MORE.option(
+            metavar="FILE", help="Read hosts, versions and networks from the API of an existing cluster."
+        ),
     ] = None,
     jump: JumpHosts = "",
     jump_key: JumpKey = None,
     ssh_config: SshConfig = "",
-    kind: Annotated[str, typer.Option(metavar="CLOUD", help="A managed cluster: ack, aks, eks, gke or tke.")] = "",
-    region: Annotated[str, typer.Option(help="With --kind: the region; for a zonal GKE cluster, its zone.")] = "",
-    cluster_id: Annotated[str, typer.Option(help="With --kind: its ID in ACK and TKE, its name in the others.")] = "",
-    project: Annotated[str, typer.Option(help="With --kind gke: the project.")] = "",
-    subscription: Annotated[str, typer.Option(help="With --kind aks: the ID of the subscription.")] = "",
-    resource_group: Annotated[str, typer.Option(help="With --kind aks: the resource group.")] = "",
+    kind: Annotated[
+        str, Heading.CLOUDS.option(metavar="CLOUD", help="A managed cluster: ack, aks, eks, gke or tke.")
+    ] = "",
+    region: Annotated[
+        str, Heading.CLOUDS.option(help="With --kind: the region; for a zonal GKE cluster, its zone.")
+    ] = "",
+    cluster_id: Annotated[
+        str, Heading.CLOUDS.option(help="With --kind: its ID in ACK and TKE, its name in the others.")
+    ] = "",
+    project: Annotated[str, Heading.CLOUDS.option(help="With --kind gke: the project.")] = "",
+    subscription: Annotated[str, Heading.CLOUDS.option(help="With --kind aks: the ID of the subscription.")] = "",
+    resource_group: Annotated[str, Heading.CLOUDS.option(help="With --kind aks: the resource group.")] = "",
     variables: Annotated[
-        list[str], typer.Option("--set", metavar="NAME=VALUE", help="Set any variable; may be repeated.")
+        list[str], Heading.MORE.option("--set", metavar="NAME=VALUE", help="Set any variable; may be repeated.")
     ] = [],  # noqa: B006 - as above
     output: Format = Output.text,
 ) -> None:

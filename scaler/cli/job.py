@@ -12,6 +12,7 @@ lazy from collections.abc import Sequence
 import typer
 
 from scaler.cli import names
+from scaler.cli.help_page import Heading
 from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_group
 from scaler.cli.output.report import reporting
 from scaler.errors import InputError, ScalerError, UnreachableError
@@ -296,7 +297,9 @@ def install(
     repository: Repository = "",
     remote: Remote = False,
     host_network: HostNetwork = None,
-    skip_checks: Annotated[bool, typer.Option("--skip-checks", help="Do not check that the jobs can run.")] = False,
+    skip_checks: Annotated[
+        bool, Heading.RISKS.option("--skip-checks", help="Do not check that the jobs can run.")
+    ] = False,
     plan: PlanOnly = False,
     verbose: Verbose = False,
     flags: ClusterFlags,

@@ -113,11 +113,6 @@ def similar(messages: Sequence[tuple[str, str]]) -> list[list[tuple[str, str]]]:
     return list(groups.values())
 
 
-def by_named_host(messages: Iterable[str], names: Collection[str]) -> Summarized:
-    """Return ``by_host`` of ``messages``; each is about the first of the hosts ``names`` in it, or about none."""
-    return by_host((next((word for word in _WORD.findall(each) if word in names), ""), each) for each in messages)
-
-
 def _pattern(name: str, message: str, names: Collection[str]) -> str:
     """Return what similar messages have in common; further lines are logs, which always differ."""
     first = _DETAILS.sub("*", message.partition("\n")[0])

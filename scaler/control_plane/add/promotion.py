@@ -57,7 +57,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     warnings = [Finding.impact("worker-promoted", message, subject=name) for name in worker_names]
     usable_nodes = [node for node in state.nodes if node.name not in worker_names and node.takes_pods]
     if not usable_nodes and not session.cluster.settings.master_is_worker:
-        warnings.append(Finding.impact("no-node-takes-pods", "no node is left that takes pods"))
+        warnings.append(Finding.impact("no-node-takes-pods", "no node is left that takes pods without tolerations"))
     warnings += [*plan.warnings, *forecast.warnings]
     return plan.model_copy(
         update={"drain": drain, "identities": identities, "pods": tuple(forecast.pods), "warnings": tuple(warnings)}

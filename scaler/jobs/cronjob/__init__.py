@@ -17,6 +17,7 @@ from scaler.inventory.cloud_inventory import must_have_kubeconfig
 from scaler.jobs.actions import Apply, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.cronjob.own_rights import TOKEN_DIRECTORY, TOKEN_FILE
+from scaler.jobs.programs import programs_of_changes
 from scaler.jobs.schedule import formats, systemd, time_zones
 from scaler.jobs.targets import Mail
 from scaler.model.findings import Finding
@@ -278,9 +279,7 @@ def _programs(cluster: Cluster | CloudCluster, jobs: Sequence[NamedJob]) -> Iter
     yield from (str(target.sendmail) for named in jobs for target in named.notify if isinstance(target, Mail))
     yield from (named.job.guards.no_alert[0] for named in jobs if named.job.guards.no_alert)
     if any(named.job.action.changes for named in jobs):
+        yield from (each for each, _ in programs_of_changes(cluster) if Path(each).is_absolute() or "/" not in each)
         hosts = cluster.hosts().values() if isinstance(cluster, Cluster) else ()
-        powers = [host.power for host in hosts if host.power]
-        commands = [*(hook.command for hook in cluster.settings.hooks), *(each.power_command for each in powers)]
-        yield from (argv[0] for argv in commands if argv and (Path(argv[0]).is_absolute() or "/" not in argv[0]))
-        drivers = {"ipmi": "ipmitool", "redfish": "the extra redfish"}
-        yield from (drivers[each.power] for each in powers if each.power in drivers)
+        if any(host.power and host.power.power == "redfish" for host in hosts):
+            yield "the extra redfish"

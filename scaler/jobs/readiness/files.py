@@ -11,7 +11,7 @@ from scaler.clients.kube.kubeconfig_export import export
 from scaler.clients.local.places import cache_dir
 from scaler.engine.journal import state_dir
 from scaler.errors import InputError
-from scaler.jobs import secrets
+from scaler.jobs import programs, secrets
 from scaler.jobs.actions import Certs, Reboot, SaveSnapshot
 from scaler.jobs.check import edit_problems
 from scaler.jobs.readiness.result import (
@@ -65,21 +65,10 @@ def programs(known: ClusterJobs, jobs: Sequence[NamedJob]) -> dict[str, str]:
         with suppress(InputError, OSError):
             if plugin := export(known.inventory.settings.admin_kubeconfig, "scaler").plugin:
                 found[plugin] = "the credential plugin of the kubeconfig"
-    if any(named.job.action.changes for named in jobs):
-        for program, purpose in _programs_of_changes(known):
+    if known.inventory and any(named.job.action.changes for named in jobs):
+        for program, purpose in programs_of_changes(known.inventory):
             found[str(known.directory / program) if "/" in program else program] = purpose
     return found
-
-
-def _programs_of_changes(known: ClusterJobs) -> Iterator[tuple[str, str]]:
-    cluster = known.inventory
-    for hook in cluster.settings.hooks if cluster else ():
-        yield hook.command[0], f"the program of hook {hook.name}"
-    for host in (*cluster.workers, *cluster.standby) if isinstance(cluster, Cluster) else ():
-        if host.power and host.power.power == "ipmi":
-            yield "ipmitool", f"for the power of {host.name}"
-        elif host.power and host.power.power == "command":
-            yield host.power.power_command[0], f"the power_command of {host.name}"
 
 
 def _read_files(known: ClusterJobs) -> Iterator[Path]:

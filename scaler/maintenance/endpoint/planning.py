@@ -20,7 +20,7 @@ from scaler.engine.undo import commit_reason
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
 from scaler.inventory import preview
 from scaler.maintenance.endpoint import facts, recipe, target
-from scaler.maintenance.endpoint.served import ServedCertificates
+from scaler.maintenance.endpoint.served import ServedCertificates, possible_outage
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
@@ -214,12 +214,7 @@ def _findings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) 
         yield Finding.impact(
             "runtime-restarts", "its container runtime restarts, which can stop all pods", subject=name
         )
-    if lacking and not (cluster.masters[1:] and (cluster.loadbalancers or cluster.settings.balancer_on_each_node)):
-        yield Finding.impact(
-            "api-outage",
-            f"if the API server of {' or '.join(lacking)} does not reload its certificate, scaler restarts it; "
-            "the API does not answer there during the restart",
-        )
+    yield from possible_outage(cluster, lacking)
     for name in change.former_balancers:
         yield Finding.impact(
             "balancer-retired", "its load balancer keeps running, but gets no new backends", subject=name

@@ -1,13 +1,14 @@
 """Read the certificates that the API servers present, and check that scaler can add names to them."""
 
-lazy from collections.abc import Mapping, Sequence
+lazy from collections.abc import Iterator, Mapping, Sequence
 
 from scaler.engine.journal import state_dir
 from scaler.errors import PreflightError
 from scaler.install.certificates import signer_for, survey
 from scaler.maintenance.certs.planning import unusable_hosts
 from scaler.maintenance.endpoint.steps.certificates import has_name, served_certificate
-lazy from scaler.model.inventory import Host
+from scaler.model.findings import Finding
+lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.session.session import Session
 
 
@@ -38,3 +39,14 @@ class ServedCertificates:
                     "or install certificates with that name on all masters; nothing was changed",
                 )
         return masters
+
+
+def possible_outage(cluster: Cluster, lacking: Sequence[str]) -> Iterator[Finding]:
+    """Yield the impact of new certificates for the masters ``lacking``, unless others serve while one restarts."""
+    has_balancers = cluster.loadbalancers or cluster.settings.balancer_on_each_node
+    if lacking and not (cluster.masters[1:] and has_balancers):
+        yield Finding.impact(
+            "api-outage",
+            f"if the API server of {' or '.join(lacking)} does not reload its certificate, scaler restarts it; "
+            "the API does not answer there during the restart",
+        )

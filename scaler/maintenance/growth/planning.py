@@ -4,7 +4,7 @@ lazy from collections.abc import Callable, Iterator, Sequence
 
 from scaler.errors import PreflightError
 from scaler.install.reference.master import APISERVER, ETCD
-from scaler.maintenance.endpoint.served import ServedCertificates
+from scaler.maintenance.endpoint.served import ServedCertificates, possible_outage
 from scaler.maintenance.growth import etcd_clients, etcd_settings, inventory, recipe
 from scaler.maintenance.growth.steps.etcd import read_member, true_client
 from scaler.model.findings import Finding
@@ -30,7 +30,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
         addresses = {master.name: master.address for master in cluster.masters}
         lacking = ServedCertificates(session, cluster.masters).lacking(addresses)
     member = read_only_member(session)
-    warnings: list[Finding] = []
+    warnings = list(possible_outage(cluster, lacking))
     if member and member.needs_move:
         _must_be_movable(session, member)
         warnings += _findings(member)

@@ -56,7 +56,7 @@ def usual_part(path: str) -> str:
     return re.split(rf"\n\n(?:{'|'.join(Heading)}|Exit codes):\n", help_of(path))[0]
 
 
-@pytest.mark.parametrize("path", [path for path in COMMANDS if path not in {"inventory new", "job install"}])
+@pytest.mark.parametrize("path", COMMANDS)
 def test_the_usual_part_of_the_help_fits_a_screen(path: str) -> None:
     assert len(usual_part(path).splitlines()) <= 40
 

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from scaler.model.summaries import by_host, by_named_host, host_list, shown
+from scaler.model.summaries import by_host, host_list, shown
 
 NAMES = [f"w{number:03}" for number in range(1, 201)]
 
@@ -50,7 +50,7 @@ def test_messages_that_name_each_other_host_are_folded() -> None:
 
 def test_messages_without_a_host_are_never_folded() -> None:
     general = [f"10.0.0.{number} is no backend" for number in range(5)]
-    text = by_named_host([*general, *(f"the token of {name} was not deleted" for name in NAMES)], set(NAMES))
+    text = by_host([*(("", each) for each in general), *((n, f"the token of {n} was not deleted") for n in NAMES)])
     assert shown(text).splitlines()[:-2] == [*general, "the token of w001 was not deleted"]
 
 
