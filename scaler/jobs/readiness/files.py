@@ -11,9 +11,10 @@ from scaler.clients.kube.kubeconfig_export import export
 from scaler.clients.local.places import cache_dir
 from scaler.engine.journal import state_dir
 from scaler.errors import InputError
-from scaler.jobs import programs, secrets
+from scaler.jobs import secrets
 from scaler.jobs.actions import Certs, Reboot, SaveSnapshot
 from scaler.jobs.check import edit_problems
+from scaler.jobs.programs import programs_of_changes
 from scaler.jobs.readiness.result import (
     JobCheck,
     as_action,
