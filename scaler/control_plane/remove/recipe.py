@@ -51,7 +51,7 @@ class Removal(NamedTuple):
 
     ``voting`` are the hosts that are still members of etcd. ``dead`` means that all hosts are permanently
     lost. ``absent`` are requested names that are already removed everywhere. ``network`` means that the CNI keeps
-    objects for removed nodes; ``api`` that the API answered.
+    objects for removed nodes; ``api`` that the API answered. ``masters_without_node`` stay, and are repaired later.
     """
 
     hosts: tuple[Host, ...]
@@ -66,6 +66,7 @@ class Removal(NamedTuple):
     api: bool = True
     entries: NodeEntries | None = None
     endpoint_moves: tuple[EndpointMove, ...] = ()
+    masters_without_node: tuple[str, ...] = ()
 
 
 def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
@@ -110,7 +111,7 @@ def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[Step, ...]:
         DELETE_NODES,
         *drain_recipe.backend_deletion(cluster),
         *reset_steps(removal.entries, network=removal.network),
-        VERIFY_MEMBERSHIP,
+        *only_if(not removal.masters_without_node, VERIFY_MEMBERSHIP),
         REMOVE_FROM_INVENTORY,
     )
 

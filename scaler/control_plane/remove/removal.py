@@ -25,6 +25,7 @@ from scaler.errors import GuardError, InputError, PreflightError, UnreachableErr
 from scaler.model import quorum
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
+from scaler.model.membership import RowKind
 from scaler.model.plans.changes import REMOVE_COMMANDS
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
@@ -108,8 +109,9 @@ def inspect(
             table = _read_membership(remaining, hosts, group, dead=dead)
         must_have_old_addresses(etcd, table, state, hosts)
         _must_be_absent(table, etcd, state, absent, group)
-        leaving = {host.name for host in hosts}
-        warnings = addition.check_membership(table, cluster, [host.name for host in joining], leaving)
+        # add-master cannot repair a Node while a host of the control plane is lost, so the removal comes first.
+        without_node = _lacking_nodes(table, staying, cluster) if dead and not joining else ()
+        warnings = _check_membership(table, cluster, hosts, joining, without_node)
         unlisted = [name for name in absent if name not in cluster.hosts()]
         members = [host.name for host in getattr(cluster, group)]
         unknown_names.must_be_known(session, unlisted, "etcd members" if group == "etcd" else group, members)
@@ -141,6 +143,7 @@ def inspect(
             network=network.needs_leave_step,
             entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
             endpoint_moves=moves,
+            masters_without_node=without_node,
         )
 
 
@@ -263,6 +266,38 @@ def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, d
     context = session.context_for_planning(REMOVE_COMMANDS[group], hosts, adds_to=group, dead=names)
     with plan_checks.as_preflight_error():
         return membership.inspect(context, query_workers=False, include_down_backends=True)
+
+
+def _lacking_nodes(table: MembershipTable, masters: Sequence[Host], cluster: Cluster) -> tuple[str, ...]:
+    """Return the ``masters`` that should have a Node with the control-plane role, and have none."""
+    if all(row.kind is not RowKind.NODES for row in table.rows):
+        return ()
+    accounted_for = table.hosts_of(RowKind.NODES) | cluster.surplus_masters()
+    return tuple(master.name for master in masters if master.name not in accounted_for)
+
+
+def _check_membership(
+    table: MembershipTable,
+    cluster: Cluster,
+    leaving: Sequence[Host],
+    joining: Sequence[Host],
+    without_node: Sequence[str],
+) -> list[Finding]:
+    """Compare ``table`` with the inventory, as if the masters ``without_node`` had their Nodes; return the warnings."""
+    rows = [
+        row.model_copy(update={"hosts": (*row.hosts, *without_node)}) if row.kind is RowKind.NODES else row
+        for row in table.rows
+    ]
+    repaired = table.model_copy(update={"rows": tuple(rows)})
+    joining_names, leaving_names = [host.name for host in joining], {host.name for host in leaving}
+    warnings = addition.check_membership(repaired, cluster, joining_names, leaving_names)
+    return [*warnings, *map(_missing_node, without_node)]
+
+
+def _missing_node(name: str) -> Finding:
+    message = "it has no control-plane Node, so this run does not verify control-plane membership"
+    fix = f"after the removal, repair the Node: scaler add-master {name}"
+    return Finding.action("missing-master-node", message, fix=fix, subject=name)
 
 
 def _must_be_absent(
