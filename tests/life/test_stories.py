@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.life.controller import Moment
-from tests.life.life import living
+from tests.life.life import Life, living
 from tests.messages import naming
 
 
@@ -191,6 +191,28 @@ def test_an_edit_that_looks_outdated_is_applied_after_a_review() -> None:
         assert life.words()["master"] == ["m1", "m2"]
 
 
+def fail_to_renew_m1(life: Life) -> None:
+    """Renew while the workers are off, so that only the broken kubelet of m1 could run the pod that verifies it."""
+    workers = life.words()["worker"]
+    for name in workers:
+        life.power_off(name)
+    life.wait()
+    failed = life.run("certs renew m1 --all")
+    assert (failed.code, failed.error["message"]) == (9, naming("no node can run a pod", "m1"))
+    for name in workers:
+        life.bring_back(name)
+
+
+@pytest.mark.long
+def test_a_kubelet_that_was_down_before_does_not_fail_a_renewal() -> None:
+    with living("one master") as life:
+        life.editor.edit("kubelet=broken")
+        life.kill_when_a_service_fails("apply")
+        life.wait()
+        renewed = life.run("certs renew m1 --all")
+        assert (renewed.code, renewed.later["m1"]) == (0, naming("kubelet", "journalctl"))
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("is_abandoned", [False, True])
 def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_on_it(*, is_abandoned: bool) -> None:
@@ -200,7 +222,7 @@ def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_o
         life.wait()
         if is_abandoned:
             life.give_up()
-        assert life.run("certs renew m1 --all").code == 9
+        fail_to_renew_m1(life)
         life.editor.correct()
         life.editor.edit("etcd=new")
         etcd_settings = life.cluster.service_settings.on_disk("m1", "etcd")
@@ -240,7 +262,7 @@ def test_a_run_that_was_given_up_stays_so_after_a_later_run_on_its_host_has_ende
         life.editor.edit("kubelet=broken")
         life.kill_when_a_service_fails("apply")
         life.wait()
-        assert life.run("certs renew m1 --all").code == 9
+        fail_to_renew_m1(life)
         assert [result.code for result in life.give_up()] == [0, 0]
         assert life.run("runs list --unfinished").data["runs"] == []
 
