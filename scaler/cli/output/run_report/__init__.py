@@ -12,7 +12,7 @@ import jinja2
 
 from scaler import __version__
 from scaler.cli.output import hints, step_lines
-from scaler.cli.output.run_report import membership, timeline
+from scaler.cli.output.run_report import evictions, membership, timeline
 from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
 from scaler.model.plans import known_steps
@@ -84,6 +84,8 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
         lanes=lanes,
         seconds=max(seconds, 1.0),
         ticks=_ticks(max(seconds, 1.0)),
+        drains=evictions.by_node(run),
+        are_pods_unknown=evictions.are_unknown(run),
         rows=membership.rows(run, events),
         now=now,
         version=__version__,

@@ -26,6 +26,7 @@ from scaler.engine.host_context import StepContext
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.model.findings import Finding
+from scaler.model.plans.pods import Fate
 from tests.messages import naming
 from tests.released.shape import RELEASES
 from tests.unit.cli.commands import invoke_cli
@@ -266,6 +267,38 @@ def assert_is_text(page: Page) -> None:
     for section in ("result", "failures", "origin", "timeline", "rollback", "membership"):
         assert [name for name in HOSTILE if name not in page.text(section)] == []
     assert "\\x1b\\u202e" in page.text("failures")
+
+
+def removal(directory: Path, *names: str) -> Run:
+    """Return a removal that has drained w1, has begun to drain w2, and has not reached w3."""
+    nodes = ["w1", "w2", "w3"]
+    pods = [{"node": "w1", "name": name, "owner": f"ReplicaSet/{name}", "fate": Fate.moves} for name in names]
+    pods += [{"node": "w1", "name": "agent", "fate": Fate.daemon}]
+    pods += [{"node": node, "name": f"on-{node}", "fate": Fate.bare} for node in nodes[1:]]
+    plan = joining(nodes, "nodes_drained") | {"change": "remove-node"}
+    plan["pods"] = [{"namespace": "shop", "uid": "1", **pod} for pod in pods]
+    events = [("step-intent", "w1"), ("step-done", "w1"), ("step-intent", "w2")]
+    return journal(directory, plan, *((kind, "nodes_drained", [node], "") for kind, node in events))
+
+
+def test_a_removal_names_the_pods_of_the_drains_that_it_has_begun(tmp_path: Path) -> None:
+    evictions = Page(rendered(removal(tmp_path, "web-1"))).part("evictions")
+    assert ["".join(item.itertext()).split()[0] for item in evictions.iter("li")] == ["shop/web-1", "shop/on-w2"]
+    assert [each.text for each in evictions.iter("summary")] == ["w1 (1)", naming("w2", "has not finished")]
+
+
+def test_the_report_from_a_shared_journal_says_that_it_lacks_the_pods(tmp_path: Path) -> None:
+    events = [("step-intent", "nodes_drained", ["w1"], "")]
+    run = journal(tmp_path, joining(["w1"], "nodes_drained"), *events)
+    assert 'id="evictions"' not in rendered(run)
+    run.is_copy = True
+    assert Page(rendered(run)).text("evictions") == naming("names no pods")
+
+
+def test_hostile_names_of_pods_stay_text(tmp_path: Path) -> None:
+    page = Page(rendered(removal(tmp_path, *HOSTILE)))
+    assert ACTIVE.isdisjoint(each.tag for each in page.root.iter())
+    assert [name for name in HOSTILE if page.text("evictions").count(name) != 2] == []
 
 
 def test_hostile_names_stay_text(tmp_path: Path) -> None:
