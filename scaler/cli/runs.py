@@ -53,9 +53,8 @@ lazy from scaler.session import inventories
 lazy from scaler.session import session as sessions
 lazy from scaler.session.session import Session
 
-RunName = Annotated[
-    str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
-]
+_RUN = "A run's name, a unique prefix of it, or 'last' for the newest run"
+RunName = Annotated[str, typer.Argument(metavar="RUN", help=f"{_RUN}.", autocompletion=names.runs)]
 Html = Annotated[
     Path | None, typer.Option(metavar="FILE", help="Write a report with a timeline to this file, for a browser.")
 ]
@@ -99,7 +98,7 @@ def list_runs(
         report.result(data, lambda: runs_view.show_list(name, listed, known))
 
 
-@commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod --html report.html")
+@commands.command(epilog="Example: scaler runs show last --cluster prod --html report.html")
 def show(*, run: RunName, html: Html = None, local: Local = False, flags: ClusterFlags) -> None:
     """Show a run: its plan, events, errors and next step.
 
@@ -130,7 +129,7 @@ def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[
 def resume(
     *,
     run: Annotated[
-        str, typer.Argument(metavar="[RUN]", help="The run; by default the unfinished one.", autocompletion=names.runs)
+        str, typer.Argument(metavar="[RUN]", help=f"{_RUN}; by default the unfinished one.", autocompletion=names.runs)
     ] = "",
     flags: Annotated[ChangeFlags, Without("prepare")],
 ) -> None:
@@ -142,7 +141,13 @@ def resume(
     with changing("runs resume", flags) as command:
         for attempt in command.attempts():
             with attempt, _locked(command, f"runs resume {run}".rstrip()) as session:
+                run = _pinned(command.report, session, run)
                 _resume_run(command, session, run)
+
+
+def _pinned(report: Report, session: Session | CloudSession, run: str) -> str:
+    """Return the name of the run for the word ``last``: a command that begins again must stay with the same run."""
+    return history.find(read_runs(report, session), run).name if run == history.LAST else run
 
 
 def _locked(command: ChangeCommand, doing: str) -> AbstractContextManager[Session | CloudSession]:
@@ -211,6 +216,7 @@ def rollback(*, run: RunName, flags: InventoryChangeFlags) -> None:
         for attempt in command.attempts():
             if managed:
                 with attempt, command.locked_managed(doing, managed) as cloud_session:
+                    run = _pinned(command.report, cloud_session, run)
                     plan = cloud_rollback.prepare(cloud_session, name=run)
                     command.carry_out_managed(cloud_session, plan)
             else:
@@ -218,6 +224,7 @@ def rollback(*, run: RunName, flags: InventoryChangeFlags) -> None:
                     attempt,
                     command.locked(doing, sessions.read_cluster(flags.cluster), is_about_runs=True) as session,
                 ):
+                    run = _pinned(command.report, session, run)
                     _roll_back_hosts(command, session, run)
 
 
@@ -259,7 +266,7 @@ def stop(*, run: RunName, flags: ClusterFlags) -> None:
     """
     with reporting("runs stop", flags.output) as report:
         with any_session.any_opened(sessions.read_any(flags.cluster)) as session:
-            holder = stopping.find(session, run)
+            holder = stopping.find(session, _pinned(report, session, run))
             report.say(f"stopping {holder.sentence}")
             stopping.stop(session, holder)
         message = f"run {holder.run} has ended; see what is left to do: scaler runs show {holder.run}"
@@ -279,6 +286,7 @@ def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose
     with changing("runs abandon", flags) as command:
         for attempt in command.attempts():
             with attempt, _locked(command, f"runs abandon {run}") as session:
+                run = _pinned(command.report, session, run)
                 all_runs = read_runs(command.report, session)
                 ready = abandoning.prepare(session, history.find(all_runs, run), all_runs)
                 actions = {"hosts": {each.subject for each in ready.plan.findings}, "cordoned": ready.cordoned}

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.clients.local.scaler_process import JOB_VARIABLE
-from scaler.engine import run_clusters
+from scaler.engine import run_clusters, snapshot_restores
 from scaler.engine.earlier_runs import EarlierRuns
 from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
 from scaler.engine.open_runs import OpenRunTracker, with_same_goal
@@ -28,6 +28,9 @@ lazy from scaler.engine.shared.index import IndexEntry
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from pathlib import Path
+
+# The word for the newest run; the name of a run begins with its date.
+LAST = "last"
 
 
 def runs(cluster: str) -> list[Run]:
@@ -71,7 +74,9 @@ def read(path: Path) -> Run:
 
 
 def find(all_runs: Sequence[Run], name: str) -> Run:
-    """Return the run called ``name``, or the only one whose name begins with it."""
+    """Return the run called ``name``, the only one whose name begins with it, or the newest one for ``LAST``."""
+    if name == LAST and all_runs:
+        return all_runs[-1]
     matching = [run for run in all_runs if run.name == name]
     if not matching:
         matching = [run for run in all_runs if run.name.startswith(name)]
@@ -216,8 +221,12 @@ class History:
             return e.hint if unfinished else ""
         if plan.rolls_back:
             return self._after_rollback(run, plan.rolls_back)
-        if not unfinished:
-            return ""
+        return self._ways_out(run, plan) if unfinished else ""
+
+    def _ways_out(self, run: Run, plan: AnyPlan) -> str:
+        """Return the commands that finish, roll back or give up the unfinished ``run``."""
+        if hint := snapshot_restores.next_commands(plan, run.name, set().union(*run.begun.values())):
+            return hint
         undoable = self.undoable_hosts(run)
         hint = plan.next_commands(run.name, undoable=bool(undoable))
         if plan.kind.rollback_by == "undo" and undoable and undoable != set(self.incomplete_hosts(run)):

@@ -46,6 +46,19 @@ def test_a_killed_run_is_listed_resumed_and_finished(live: FakeSession) -> None:
     assert f"resumed by {newest['run']}" in invoke_cli("runs", "list").output
 
 
+def test_last_is_the_newest_run(live: FakeSession) -> None:
+    assert envelope_of("runs", "show", "last")["error"]["message"] == naming("no run")
+    killed(live, 3, "n1")
+    newest = killed(live, 3, "n2")
+    assert envelope_of("runs", "show", "last")["data"]["run"] == newest.name
+    assert envelope_of("runs", "resume", "last", "--plan")["data"]["plan"]["resumes"] == newest.name
+    assert envelope_of("runs", "abandon", "last", "--plan")["data"]["abandons"] == newest.name
+    assert envelope_of("runs", "stop", "last")["error"]["message"] == naming(newest.name, "not running")
+    assert envelope_of("runs", "rollback", "last", "--yes")["data"]["rolls_back"] == newest.name
+    # The rollback is the newest run now, so a repeated command does not reach the run before.
+    assert envelope_of("runs", "rollback", "last", "--yes")["error"]["message"] == naming("is a rollback")
+
+
 def test_the_list_is_of_the_newest_first(live: FakeSession) -> None:
     names = [killed(live, 1, "n1").name, killed(live, 2, "n1").name]
     assert [each["run"] for each in envelope_of("runs", "list")["data"]["runs"]] == names[::-1]
