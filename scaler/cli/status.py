@@ -19,7 +19,7 @@ from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 from scaler.model.findings import Finding, FindingKind, of_kind
 lazy from scaler import status as host_status
-lazy from scaler.cli.output import pool_outcome, status_view
+lazy from scaler.cli.output import next_jobs, pool_outcome, status_view
 lazy from scaler.cli.output.console import out, text
 lazy from scaler.cli.output.report import Report
 lazy from scaler.clients.clock import Clock, wait_while
@@ -28,7 +28,7 @@ lazy from scaler.cloud import session as cloud_sessions
 lazy from scaler.cloud import status as cloud_status
 lazy from scaler.errors import ScalerError
 lazy from scaler.model.base import Value
-lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.clouds import BINARY, CloudCluster
 lazy from scaler.model.durations import as_text, of_option
 lazy from scaler.session import inventories
 lazy from scaler.session import session as sessions
@@ -74,7 +74,7 @@ def status(
     ] = 5,
     flags: ClusterFlags,
 ) -> None:
-    """Show the health of a cluster.
+    """Show the health of a cluster, its pools and its next jobs.
 
     A check takes about ten seconds if parts of the cluster are down, and at most 30 if they answer slowly. Nothing is
     changed.
@@ -86,7 +86,7 @@ def status(
             raise InputError("use either --watch or --wait", hint="--wait ends when the cluster is healthy")
         seconds = 0 if wait is None else of_option("--wait", wait)
         managed = inventories.read_managed(flags.cluster)
-        with _pools(managed) if managed else _hosts(report, flags.cluster) as source:
+        with _pools(managed, flags.cluster) if managed else _hosts(report, flags.cluster) as source:
             if watch:
                 _watch(report, _snapshots(source, every))
                 return
@@ -96,14 +96,20 @@ def status(
 
 
 @contextmanager
-def _pools(known: CloudCluster) -> Iterator[_Source]:
+def _pools(known: CloudCluster, cluster: str) -> Iterator[_Source]:
     """Connect to a managed cluster."""
     session = cloud_sessions.CloudSession(known)
 
     def read() -> StatusView:
         seen = cloud_status.collect(session)
-        found = cloud_status.problems(seen)
-        return StatusView(partial(pool_outcome.view, seen), _data(seen, found), cloud_status.error(seen, found), found)
+        jobs = next_jobs.read(cluster, seen.cluster, seen.kind, seen.at)
+        found = (*cloud_status.problems(seen), *jobs.findings)
+        return StatusView(
+            partial(pool_outcome.view, seen, next_jobs=jobs.summary),
+            _data(seen, found) | jobs.data,
+            cloud_status.error(seen, found),
+            found,
+        )
 
     yield _Source(read, session.clock)
 
@@ -118,10 +124,11 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
             if host_status.has_changed(session.cluster):
                 session.load(sessions.read_cluster(cluster))
             seen = host_status.collect(session)
-            found = health.problems(seen)
+            jobs = next_jobs.read(cluster, seen.cluster, BINARY, seen.at)
+            found = (*health.problems(seen), *jobs.findings)
             return StatusView(
-                partial(status_view.view, seen),
-                _data(seen, found) | status_view.mismatches(seen),
+                partial(status_view.view, seen, next_jobs=jobs.summary),
+                _data(seen, found) | status_view.further_data(seen) | jobs.data,
                 host_status.error(seen, found),
                 found,
             )

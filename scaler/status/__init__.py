@@ -41,6 +41,7 @@ from scaler.status import api as status_api
 from scaler.status import differences, installer, masquerade, pod_network, pools, renewals, versions, worker_backends
 from scaler.status import workers as status_workers
 from scaler.status.health import group_by_cause
+from scaler.status.overview import Overview
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -56,7 +57,7 @@ _CLIENTS_SECONDS = 10.0
 _SYSTEM = "DNS, workloads and the Lease of kube-system"
 
 
-def collect(session: Session) -> Status:
+def collect(session: Session) -> Overview:
     """Query all sources, and return what is known after at most SECONDS."""
     session.require_local_files()
     cluster, clock = session.cluster, session.clock
@@ -93,12 +94,14 @@ def collect(session: Session) -> Status:
     status = _combine(session, api, snapshots, results, queried, left)
     status = _with_workers(cluster, status, {host.name: results[f"worker {host.name}"] for host in workers})
     mismatch = installer.compare(cluster, status)
-    power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
+    ready = {node.name: node.ready for node in status.nodes or ()}
+    power = pools.power_states(cluster, {name for name in ready if ready[name]})
     returned = () if isinstance(results["returned"], ScalerError) else results["returned"]
     more = {
         "api_clients": tuple(clients),
         "installer_mismatch": mismatch,
         "power": power,
+        "pools": tuple(pool for pool in pools.summarize(cluster, ready, power) if pool.name),
         "behind": versions.find_behind(cluster, status, api.system if isinstance(api.system, list) else ()),
         "returned": returned,
         "findings": (
@@ -140,7 +143,7 @@ def _combine(
     results: Mapping[str, Any],
     queried: list[Balancer],
     left: int,
-) -> Status:
+) -> Overview:
     cluster, settings = session.cluster, session.cluster.settings
     etcd, unknown = etcd_state.combine(cluster, snapshots)
     unknown += [
@@ -193,11 +196,12 @@ def _combine(
         unknown.append(_unknown("the addresses of pods", api.pods_error))
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     registered = {node.name for node in nodes or ()}
-    table = _membership(cluster, snapshots, balancers, nodes)
+    missing = sorted(listed - registered) if nodes is not None else []
+    table = _membership(cluster, snapshots, balancers, nodes, missing)
     resolved = {} if isinstance(results["dns"], ScalerError) else results["dns"]
     runs = history.runs(cluster.name)
     open_runs = history.summarize(runs)
-    return Status(
+    return Overview(
         cluster=cluster.name,
         at=session.clock.now(),
         endpoint=settings.api_endpoint,
@@ -216,6 +220,8 @@ def _combine(
         hosts={name: snapshot.ssh_error for name, snapshot in snapshots.items()},
         jump_faults=_jump_faults(snapshots.values()),
         nodes=nodes,
+        taints=dict(api.taints),
+        standby=tuple(host.name for host in cluster.waiting()),
         settings=api.settings,
         shared_addresses=api.shared_addresses,
         pods_truncated=api.pods_truncated,
@@ -233,7 +239,7 @@ def _combine(
         differences_of_runs=differences.of_runs(table, open_runs),
         repairs=differences.advice(cluster, table, balancers),
         cni_etcd_mismatch=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
-        missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
+        missing_nodes=tuple(missing),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
         not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster, runs),
         runs=open_runs,
@@ -244,7 +250,7 @@ def _combine(
     )
 
 
-def _with_workers(cluster: Cluster, status: Status, results: Mapping[str, Any]) -> Status:
+def _with_workers(cluster: Cluster, status: Overview, results: Mapping[str, Any]) -> Overview:
     """Return ``status`` with the certificates of workers; ``results`` are those of the workers that were queried."""
     known = status_workers.earliest(cluster, status.at, results, status.nodes or ())
     checked = {*results, *(each.host for each in known)}
@@ -430,6 +436,7 @@ def _membership(
     snapshots: Mapping[str, HostSnapshot],
     balancers: Iterable[BalancerSnapshot],
     nodes: tuple[Any, ...] | None,
+    missing_nodes: Sequence[str],
 ) -> membership.MembershipTable:
     """Return control-plane membership in the same table as a change has; leave out what could not be read."""
     members = (
@@ -441,6 +448,8 @@ def _membership(
     with_role = [node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)]
     # Not every installer gives the masters' Nodes a role, or has Nodes for them.
     expects_role = not cluster.settings.adopted and any(node.name in running for node in nodes or ())
+    # A missing Node is a problem of its own, and no second one here.
+    missing = [name for name in missing_nodes if name in running]
     return membership.table(
         etcd=[host.name for host in cluster.etcd],
         masters=[host.name for host in cluster.masters],
@@ -454,5 +463,5 @@ def _membership(
         backends=[
             membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
         ],
-        nodes=with_role if with_role or expects_role else None,
+        nodes=[*with_role, *missing] if with_role or expects_role else None,
     )

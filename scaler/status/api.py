@@ -20,7 +20,7 @@ from scaler.model import traffic_signal
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
 from scaler.model.pods import released_on
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.model.state import Node
+from scaler.model.state import MASTER_ROLES, Node
 from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSettings, NodeSnapshot, WorkloadSnapshot
 from scaler.network import cni
 from scaler.nodes import marks
@@ -42,6 +42,12 @@ if TYPE_CHECKING:
 # The timeout of one request: what a master that is down costs, and enough for one that is only busy.
 _REQUEST_SECONDS = 8
 _SYSTEM = (resources.DEPLOYMENTS, resources.DAEMON_SETS, resources.SERVICES, resources.ENDPOINTS, resources.LEASES)
+_TAINTS_OF_STATE = (
+    "node.kubernetes.io/not-ready",
+    "node.kubernetes.io/unreachable",
+    "node.kubernetes.io/unschedulable",
+    *(f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES),
+)
 _RECORDS = frozenset({settings_record.ANNOTATION, marks.ANNOTATION})
 
 
@@ -57,6 +63,7 @@ class ApiSnapshot:
     masters: dict[str, MasterSnapshot] = field(default_factory=dict)
     version: str = ""
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
+    taints: dict[str, tuple[str, ...]] = field(default_factory=dict)
     settings: NodeSettings | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
     dns_on_one_node: DnsOnOneNode | None = None
@@ -125,7 +132,17 @@ def inspect(session: Session, snapshot: ApiSnapshot, fenced_hosts: Sequence[Host
         _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
         for node in found
     )
+    snapshot.taints = {node.name: taints for node in found if (taints := _taints(node))}
     snapshot.settings = compare_settings(cluster, found)
+
+
+def _taints(node: Node) -> tuple[str, ...]:
+    """Return the taints of ``node`` as kubectl writes them, without those that only repeat its state or role."""
+    return tuple(
+        f"{taint.key}={taint.value}:{taint.effect}" if taint.value else f"{taint.key}:{taint.effect}"
+        for taint in node.spec.taints
+        if not taint.key.startswith(_TAINTS_OF_STATE)
+    )
 
 
 def _find_strays(

@@ -10,7 +10,7 @@ from scaler.model.power import PowerReading
 from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
-    from collections.abc import Container
+    from collections.abc import Container, Mapping
 
     from scaler.model.inventory import Cluster, Host
     from scaler.session.session import Session
@@ -29,7 +29,13 @@ def inspect(session: Session) -> tuple[PoolStatus, ...]:
     """Return every pool of the cluster, and last the hosts without a pool, if there are any."""
     cluster = session.cluster
     ready = {name: row.ready for name, row in kube.node_rows(session.kube).items()}
-    states = power_states(cluster, {name for name in ready if ready[name]})
+    return summarize(cluster, ready, power_states(cluster, {name for name in ready if ready[name]}))
+
+
+def summarize(
+    cluster: Cluster, ready: Mapping[str, bool], states: Mapping[str, PowerReading]
+) -> tuple[PoolStatus, ...]:
+    """Return the pools as ``inspect`` does, from whether each Node is ``ready``, and the power ``states``."""
 
     def machine(host: Host, group: Literal["workers", "standby"]) -> PoolMachine:
         return PoolMachine(

@@ -157,6 +157,21 @@ def test_another_machine_sees_the_run_and_how_to_release_its_lease() -> None:
         assert refused_advice(life) == []
 
 
+def cause(life: Life, faults: str) -> None:
+    """Cause ``faults`` like "deleted m2, off m1", and wait until the Nodes show them."""
+    balancer = life.cluster.balancers["lb1"]
+    causes: dict[str, Any] = {
+        "off": life.power_off,
+        "deleted": life.delete_node,
+        "unlisted": balancer.servers.pop,
+        "disabled": balancer.drained.add,
+    }
+    for fault in faults.split(", "):
+        kind, name = fault.split()
+        causes[kind](name)
+    life.sleep(120)
+
+
 @pytest.mark.sampled(every=12)
 @pytest.mark.parametrize("shape", [THREE, EXTERNAL])
 @pytest.mark.parametrize(
@@ -176,19 +191,63 @@ def test_another_machine_sees_the_run_and_how_to_release_its_lease() -> None:
 )
 def test_the_advice_for_a_fault_is_accepted(shape: str, faults: str) -> None:
     with living(shape) as life:
-        balancer = life.cluster.balancers["lb1"]
-        for fault in faults.split(", "):
-            kind, name = fault.split()
-            causes: dict[str, Any] = {
-                "off": life.power_off,
-                "deleted": life.delete_node,
-                "unlisted": balancer.servers.pop,
-                "disabled": balancer.drained.add,
-            }
-            causes[kind](name)
-        life.sleep(120)
+        cause(life, faults)
         assert advice(life)
         assert refused_advice(life) == []
+
+
+def test_the_deleted_node_of_a_master_is_one_problem() -> None:
+    with living(THREE) as life:
+        cause(life, "deleted m2")
+        assert [message for message in advice(life) if "m2" in message] == [naming("no such Node")]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("shape", "lost", "removal"),
+    [
+        (THREE, "m1", "remove-master m1 --allow-even"),
+        (EXTERNAL, "m1", "remove-master m1"),
+        (EXTERNAL, "e1", "remove-etcd e1 --allow-even"),
+    ],
+)
+def test_a_missing_node_and_a_lost_host_do_not_block_each_other(shape: str, lost: str, removal: str) -> None:
+    with living(shape) as life:
+        cause(life, f"deleted m2, off {lost}")
+        removed = life.run(f"{removal} --dead")
+        assert (removed.code, removed.later["m2"]) == (0, naming("scaler add-master m2"))
+        life.recover(removed)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["unlisted m2", "disabled m2"])
+@pytest.mark.parametrize("returns", [True, False])
+def test_workers_that_have_lost_the_endpoint_are_no_problems_of_their_own(fault: str, *, returns: bool) -> None:
+    with living(EXTERNAL) as life:
+        balancer = life.cluster.balancers["lb1"]
+        servers = dict(balancer.servers)
+        cause(life, f"{fault}, off m1")
+        assert [message for message in advice(life) if "w1" in message] == [naming("the API does not answer")]
+        assert naming("m2", "backend of lb1", "by hand") in advice(life).values()
+        if not returns:
+            balancer.servers.update(servers)
+            balancer.drained.clear()
+            life.sleep(120)
+            assert naming("scaler remove-master m1 --dead") in advice(life).values()
+            assert life.run("remove-master m1 --dead").code == 0
+        life.recover()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", [0, 1], ids=["restore", "abandon"])
+def test_both_ways_out_of_a_restore_that_has_replaced_no_data_end_it(way: int) -> None:
+    with living(ONE) as life:
+        kill(life, "restore --snapshot", step=1)
+        (steps,) = advice(life).values()
+        _show, *ways = _COMMAND.findall(steps)
+        assert ways == [naming("restore --snapshot"), naming("runs abandon")]
+        assert life.run(ways[way]).code == 0
+        assert life.status().code == 0
 
 
 @pytest.mark.sampled(every=12)

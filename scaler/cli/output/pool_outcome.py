@@ -153,12 +153,12 @@ def show_pool(pool: Pool, instances: Sequence[Instance]) -> None:
         console.print("  " + "  ".join(filter(None, words)))
 
 
-def view(status: CloudStatus, problems: Sequence[Finding]) -> Group:
+def view(status: CloudStatus, problems: Sequence[Finding], *, next_jobs: str = "") -> Group:
     """Return the status of a managed cluster as one screen."""
-    return Group(*_parts(status, problems))
+    return Group(*_parts(status, problems, next_jobs))
 
 
-def _parts(status: CloudStatus, problems: Sequence[Finding]) -> Iterator[RenderableType]:
+def _parts(status: CloudStatus, problems: Sequence[Finding], next_jobs: str) -> Iterator[RenderableType]:
     yield _line(f"cluster {status.cluster}  {status.kind} in {status.region}  {status.at:%Y-%m-%d %H:%M:%S} UTC")
     yield _line(f"API {'answers' if status.api else 'does not answer'}  Kubernetes {status.version or 'not known'}")
     yield _table(status.pools or ())
@@ -168,6 +168,8 @@ def _parts(status: CloudStatus, problems: Sequence[Finding]) -> Iterator[Rendera
         yield _line(f"nodes of no pool: {', '.join(status.foreign_nodes)}")
     if status.lock is not None:
         yield _line(f"lock: {status.lock.sentence}")
+    if next_jobs:
+        yield _line(f"next jobs: {next_jobs}")
     for problem in problems:
         mark, style = ("✗", "red") if problem.kind is FindingKind.unmet else ("!", "yellow")
         yield _line(f"{mark} {problem.message}", style)

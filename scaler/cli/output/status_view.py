@@ -11,6 +11,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from scaler.cli.output import machine_pools_view
 from scaler.cli.output.hints import add_cluster_option
 from scaler.engine.change_view import format_count
 from scaler.model.certificates import URGENT, WARN
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 
     from scaler.model.status import BalancerSnapshot, MasterSnapshot, MemberSnapshot, NodeSnapshot, Status
+    from scaler.status.overview import Overview
 
 GOOD, BAD, DOUBT = "green", "red", "yellow"
 # With more nodes than this, those that are alike are only counted.
@@ -36,8 +38,8 @@ _WIDE = 10_000
 _UNITS = ((86400, "d"), (3600, "h"), (60, "m"), (1, "s"))
 
 
-def mismatches(status: Status) -> dict[str, object]:
-    """Return the keys ``installer`` and ``cni_etcd_list`` of the JSON result."""
+def further_data(status: Overview) -> dict[str, object]:
+    """Return the keys ``installer``, ``cni_etcd_list`` and ``pools`` of the JSON result."""
     installer, etcd_list = status.installer_mismatch, status.cni_etcd_mismatch
     data: dict[str, object] = {
         "installer": {"message": installer.message, "next": installer.fix} if installer else None
@@ -45,14 +47,18 @@ def mismatches(status: Status) -> dict[str, object]:
     if etcd_list:
         works = etcd_list.kind is not FindingKind.unmet
         data["cni_etcd_list"] = {"message": etcd_list.message, "next": etcd_list.fix, "works": works}
+    if status.pools:
+        unknown = {"ready": None} if status.nodes is None else {}
+        data["pools"] = [machine_pools_view.row(pool) | unknown for pool in status.pools]
     return data
 
 
 @render_group()
-def view(status: Status, problems: Sequence[Finding]) -> Iterator[RenderableType]:
+def view(status: Overview, problems: Sequence[Finding], *, next_jobs: str = "") -> Iterator[RenderableType]:
     """Yield the parts of the screen."""
     yield _head(status)
     tables = [_nodes(status, status.nodes)] if status.nodes is not None else []
+    tables += [_pools(status)] if status.pools else []
     tables.append(_control_plane(status))
     tables += [_balancers(status)] if status.balancers else []
     for title, table in tables:
@@ -60,6 +66,11 @@ def view(status: Status, problems: Sequence[Finding]) -> Iterator[RenderableType
         yield table
     yield Text("")
     yield from _lines(status)
+    yield from _taints(status)
+    if status.standby:
+        yield _line("standby", shown(host_list(status.standby)))
+    if next_jobs:
+        yield _line("next jobs", next_jobs)
     yield from _problems(problems)
 
 
@@ -143,6 +154,24 @@ def _alike(nodes: Sequence[NodeSnapshot]) -> list[list[NodeSnapshot]]:
     many = sorted((group for group in groups.values() if len(group) > FEW), key=len, reverse=True)
     single = [node for group in groups.values() if len(group) <= FEW for node in group]
     return [*many, *([node] for node in sorted(single, key=lambda node: (node.ready, not node.cordoned, node.name)))]
+
+
+def _pools(status: Overview) -> tuple[str, _Grid]:
+    table = _Grid("pool", "workers", "ready", "standby", "min", "max")
+    for pool in status.pools[:MANY]:
+        ready = "unknown" if status.nodes is None else sum(bool(machine.ready) for machine in pool.workers)
+        cells = (
+            pool.name,
+            len(pool.workers),
+            ready,
+            len(pool.standby),
+            pool.min,
+            "-" if pool.max is None else pool.max,
+        )
+        table.add_row(*map(str, cells))
+    if others := status.pools[MANY:]:
+        table.add_row(f"… and {len(others)} more")
+    return "pools", table
 
 
 def _control_plane(status: Status) -> tuple[str, _Grid]:
@@ -267,6 +296,21 @@ def _lines(status: Status) -> Iterator[Text]:
         over = status.lease.expired(status.at)
         words = f"{status.lease.holder}{_since(status.lease.acquired)}{', expired' if over else ''}"
         yield _line("lease", words, DOUBT if over else "")
+
+
+def _taints(status: Overview) -> Iterator[Text]:
+    """Yield a line for each taint, with its nodes."""
+    nodes_by_taint = defaultdict(list)
+    for name, taints in status.taints.items():
+        for taint in taints:
+            nodes_by_taint[taint].append(name)
+    lines = [
+        f"{taint} on {shown(host_list(sorted(names), 'nodes'))}" for taint, names in sorted(nodes_by_taint.items())
+    ]
+    if others := lines[FEW:]:
+        lines[FEW:] = [f"… and {len(others)} more"]
+    for number, line in enumerate(lines):
+        yield _line("" if number else "taints", line)
 
 
 def _line(what: str, words: str, style: str = "") -> Text:

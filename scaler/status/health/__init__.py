@@ -90,6 +90,7 @@ def _cluster(status: Status) -> list[Finding]:
         *_unchecked_workers(status),
         *_returned(status),
         *_etcd(status),
+        *_api(status),
         *_masters(status),
         *_balancers(status),
         *_nodes(status),
@@ -98,7 +99,9 @@ def _cluster(status: Status) -> list[Finding]:
         *_lease(status),
         *_inventory(status),
         *_settings(status),
-        *_services(status),
+        *_dns(status),
+        # The pods of a node that is not Ready are not ready either.
+        *(() if _nodes_without_api(status) else _pods(status)),
         *_membership(status),
         *_clients(status),
         *status.findings,
@@ -196,7 +199,7 @@ def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Finding]:
         )
 
 
-def _masters(status: Status) -> Iterator[Finding]:
+def _api(status: Status) -> Iterator[Finding]:
     if status.unauthorized:
         yield Finding.unmet(
             "credentials-rejected",
@@ -205,10 +208,13 @@ def _masters(status: Status) -> Iterator[Finding]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        advice = status.api_remedy or _if_endpoint_down(status)
-        yield Finding.unmet(
-            "endpoint-down", f"the API does not answer through {status.endpoint}: {status.api_why}", fix=advice
-        )
+        message = f"the API does not answer through {status.endpoint}: {status.api_why}"
+        if cut_off := _nodes_without_api(status):
+            message += f"; without it, these nodes are not Ready: {shown(host_list(cut_off))}"
+        yield Finding.unmet("endpoint-down", message, fix=status.api_remedy or _if_endpoint_down(status))
+
+
+def _masters(status: Status) -> Iterator[Finding]:
     for master in status.masters:
         if master.ready is False:
             advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
@@ -250,6 +256,16 @@ def _masters(status: Status) -> Iterator[Finding]:
             f"masters run different versions: {', '.join(f'{n} {v}' for v, n in by_version.items())}",
             fix=status.behind.next if status.behind else "finish the upgrade",
         )
+
+
+def _nodes_without_api(status: Status) -> list[str]:
+    """Return the workers that are not Ready because the endpoint is down; none if any worker reaches the API."""
+    masters = {master.name for master in status.masters}
+    workers = [node for node in status.nodes or () if node.name not in masters]
+    if status.api or any(node.ready for node in workers):
+        return []
+    with_own_fault = {*status.not_moved, *(each.down_host for each in status.unknown)}
+    return [node.name for node in workers if node.name not in with_own_fault]
 
 
 def _if_endpoint_down(status: Status) -> str:
@@ -305,16 +321,14 @@ def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
     if balancer.backends is None:
         return
     masters = {master.name for master in status.masters}
-    disabled = [backend.name for backend in balancer.backends if backend.disabled and backend.name in masters]
     if not any(backend.up for backend in balancer.backends):
         why = ", ".join(f"{b.name} ({b.reason})" if b.reason else b.name for b in balancer.backends)
         silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
         state = "gets no answer from any master" if silent else "has no master that is up"
-        advice = f"check that the API servers are ready, and that {balancer.name} reaches their port"
         yield Finding.unmet(
             "no-backend-up",
             f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
-            fix=_if_disabled(status, disabled[0]) if disabled else advice,
+            fix=_if_no_backend_up(status, balancer),
             subject=balancer.name,
         )
         return
@@ -336,6 +350,19 @@ def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
             )
 
 
+def _if_no_backend_up(status: Status, balancer: BalancerSnapshot) -> str:
+    """Return the next step for a load balancer that sends connections to no master."""
+    backends = {backend.name: backend for backend in balancer.backends or ()}
+    disabled = [m.name for m in status.masters if m.name in backends and backends[m.name].disabled]
+    unused = [m.name for m in status.masters if m.ready and (m.name not in backends or m.name in disabled)]
+    if unused and not status.api and not status.disabling_run:
+        # The commands that change backends need the endpoint.
+        return f"{unused[0]} is ready: make it an enabled backend of {balancer.name} by hand; then: scaler status"
+    if disabled:
+        return _if_disabled(status, disabled[0])
+    return f"check that the API servers are ready, and that {balancer.name} reaches their port"
+
+
 def _if_disabled(status: Status, master: str) -> str:
     """Return the next step for a master that is disabled in a load balancer."""
     if run := status.disabling_run:
@@ -345,7 +372,7 @@ def _if_disabled(status: Status, master: str) -> str:
 
 
 def _nodes(status: Status) -> Iterator[Finding]:
-    masters = {master.name for master in status.masters}
+    masters, without_api = {master.name for master in status.masters}, set(_nodes_without_api(status))
     for node in status.nodes or ():
         if node.deleting:
             held = describe_finalizers(Node(metadata=Meta(name=node.name, finalizers=node.finalizers)))
@@ -355,7 +382,7 @@ def _nodes(status: Status) -> Iterator[Finding]:
             continue
         yield from _addresses(status, node)
         yield from _stray_pods(status, node, master=node.name in masters)
-        if not node.ready:
+        if not node.ready and node.name not in without_api:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
                 advice = f"move it to the new endpoint: scaler set-endpoint --address {status.endpoint}; or {advice}"
@@ -380,8 +407,8 @@ def _nodes(status: Status) -> Iterator[Finding]:
 
 
 def _if_lost(status: Status, name: str) -> str:
-    """Return the end of the advice for a Node that is not Ready; empty for a master, or if the inventory lacks it."""
-    if name in status.foreign_nodes or any(master.name == name for master in status.masters):
+    """Return the end of the advice for a Node that is not Ready; empty if remove-node would refuse it."""
+    if not status.api or name in status.foreign_nodes or any(master.name == name for master in status.masters):
         return ""
     return f"; if it is permanently lost: scaler remove-node {name} --dead"
 
@@ -598,7 +625,7 @@ def _settings(status: Status) -> Iterator[Finding]:
             yield Finding.action("labels-differ", message, fix=APPLY_ADVICE)
 
 
-def _services(status: Status) -> Iterator[Finding]:
+def _dns(status: Status) -> Iterator[Finding]:
     if status.behind and status.behind.dns:
         yield Finding.action("dns-behind", f"CoreDNS is behind: {status.behind.dns}", fix=status.behind.next)
     if dns := status.dns_on_one_node:
@@ -612,7 +639,10 @@ def _services(status: Status) -> Iterator[Finding]:
             fix="deploy CoreDNS with a Service at that address"
             + (by_init if len(status.masters) == 1 and len(status.etcd.members) <= 1 else ""),
         )
-    elif status.dns is not None and not status.dns.endpoints:
+
+
+def _pods(status: Status) -> Iterator[Finding]:
+    if status.dns is not None and status.dns.service and not status.dns.endpoints:
         yield Finding.unmet(
             "dns-down",
             f"DNS: no endpoints behind Service {status.dns.service}",

@@ -20,11 +20,11 @@ from scaler.model.status import (
     MemberSnapshot,
     NodeSnapshot,
     RunSnapshot,
-    Status,
     Unknown,
     WorkloadSnapshot,
 )
 from scaler.status.health import problems
+from scaler.status.overview import Overview
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 SCREEN = 50
@@ -35,7 +35,7 @@ def node(name: str, **more: Any) -> NodeSnapshot:
     return NodeSnapshot.model_validate({"created": NOW - timedelta(days=3), "pod_cidr": "10.244.1.0/24", **fields})
 
 
-def status(**more: Any) -> Status:
+def status(**more: Any) -> Overview:
     masters = tuple(
         MasterSnapshot(
             name=f"m{n}", address=f"10.0.0.{n}", ready=True, version="1.20.2", etcd_servers=("https://10.0.0.1:2379",)
@@ -49,7 +49,7 @@ def status(**more: Any) -> Status:
         for n in (1, 2, 3)
     )
     names = ("m1", "m2", "m3", "n1", "n2", "n3", "n4")
-    base = Status(
+    base = Overview(
         cluster="prod",
         at=NOW,
         endpoint="10.0.0.5:6443",
@@ -65,7 +65,7 @@ def status(**more: Any) -> Status:
     return base.model_copy(update=more)
 
 
-def shown(seen: Status) -> str:
+def shown(seen: Overview) -> str:
     return text(view(seen, problems(seen)))
 
 
