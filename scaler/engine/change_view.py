@@ -9,7 +9,7 @@ from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Subject
@@ -98,6 +98,11 @@ class ChangeView:
         """Return no keys; a subclass can add its own to the JSON result. ``outcome`` is None if nothing was run."""
         del outcome
         return {}
+
+    def next_commands(self, run: str, begun: Collection[str]) -> str | None:
+        """Return None for the default advice about an unfinished ``run``, which has ``begun`` these steps."""
+        del run, begun
+        return None
 
 
 def view_of(plan: AnyPlan, *, verbose: bool = False) -> ChangeView:

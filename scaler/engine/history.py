@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.clients.local.scaler_process import JOB_VARIABLE
-from scaler.engine import run_clusters, snapshot_restores
+from scaler.engine import run_clusters
+from scaler.engine.change_view import view_of
 from scaler.engine.earlier_runs import EarlierRuns
 from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
 from scaler.engine.open_runs import OpenRunTracker, with_same_goal
@@ -225,7 +226,7 @@ class History:
 
     def _ways_out(self, run: Run, plan: AnyPlan) -> str:
         """Return the commands that finish, roll back or give up the unfinished ``run``."""
-        if hint := snapshot_restores.next_commands(plan, run.name, set().union(*run.begun.values())):
+        if hint := view_of(plan).next_commands(run.name, set().union(*run.begun.values())):
             return hint
         undoable = self.undoable_hosts(run)
         hint = plan.next_commands(run.name, undoable=bool(undoable))

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.engine import roster, snapshot_restores
+from scaler.engine import roster
 from scaler.engine.context import UntestedError
 from scaler.engine.earlier_runs import EarlierRuns, merge_steps
 from scaler.engine.events import ANNOUNCED, CHANGED, Event
@@ -177,8 +177,10 @@ class Engine:
     def _continuation_hint(self) -> str:
         """Return the commands that resume this run and, if any host allows it, roll it back."""
         plan = self._context.plan
-        if hint := snapshot_restores.next_commands(plan, self._run, {spec.step for spec in self._begun_steps}):
-            return hint
+        if plan.kind.view:
+            view_class = plan.kind.view()
+            if hint := view_class(plan).next_commands(self._run, {spec.step for spec in self._begun_steps}):
+                return str(hint)
         reversible_hosts = [host.name for host in plan.hosts if host.name not in self._why_irreversible_by_host]
         undoable = any(not commit_reason(plan, self._begun_on(name), completed=()) for name in reversible_hosts)
         return plan.next_commands(self._run, undoable=undoable)

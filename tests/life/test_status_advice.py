@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.maintenance.restore.steps.data import StageData
 from tests.life.controller import Moment
 from tests.life.life import living
 from tests.messages import naming
@@ -236,6 +237,16 @@ def test_workers_that_have_lost_the_endpoint_are_no_problems_of_their_own(fault:
             assert naming("scaler remove-master m1 --dead") in advice(life).values()
             assert life.run("remove-master m1 --dead").code == 0
         life.recover()
+
+
+@pytest.mark.long
+def test_a_restore_that_fails_before_the_swap_advises_its_own_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(StageData, "apply", lambda *_: {"m1": "the disk is full"})
+    with living(ONE) as life:
+        failed = life.run(f"restore --snapshot {life.run('snapshot').data['snapshot']}")
+        assert failed.error["hint"] == naming("scaler restore --snapshot")
+        assert "runs resume" not in failed.error["hint"]
+        assert refused_advice(life) == []
 
 
 @pytest.mark.long

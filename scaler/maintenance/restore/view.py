@@ -11,11 +11,13 @@ from scaler.maintenance.restore.steps.addresses import RENEW_POD_ADDRESSES
 from scaler.maintenance.restore.steps.data import SWAP_DATA
 from scaler.maintenance.restore.steps.endpoint import MOVE_RESTORED_OBJECTS
 from scaler.maintenance.restore.steps.fence import FENCE_LOST_HOSTS
+from scaler.maintenance.restore.steps.guard import snapshot_command
 from scaler.maintenance.restore.steps.nodes import REPAIR_NODES
+from scaler.maintenance.restore.steps.services import HALT_CONTROL_PLANE
 from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Collection, Iterable, Iterator
     from datetime import datetime
 
     from scaler.engine.change_view import PlannedEdit
@@ -35,6 +37,17 @@ class RestoreView(ChangeView):
         if self.plan.restore is None:
             raise ScalerError("internal error: the plan has no restore")
         return self.plan.restore
+
+    def next_commands(self, run: str, begun: Collection[str]) -> str | None:
+        """Name the snapshot until the swap has begun: a resume does not replace data that a quorum serves."""
+        restore = self.plan.restore
+        awaits_swap = self.plan.has_step(SWAP_DATA) and SWAP_DATA.name not in begun
+        if not (restore and restore.snapshot and awaits_swap):
+            return None
+        hint = f"restore again, which loses all writes since the snapshot: {snapshot_command(restore)}"
+        if HALT_CONTROL_PLANE.name in begun:
+            return hint
+        return f"{hint}; or, if etcd serves and is to keep its data: scaler runs abandon {run}"
 
     def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
         """Yield the way of the restore, and the numbers that it changes."""

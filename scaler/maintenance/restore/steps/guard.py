@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
-from scaler.engine import snapshot_restores
 from scaler.errors import GuardError
 from scaler.maintenance.restore import replacement
 from scaler.model.summaries import host_list
@@ -14,6 +14,16 @@ if TYPE_CHECKING:
 
     from scaler.model.etcd_data import MemberFiles, Restore
     from scaler.model.inventory import Cluster
+
+
+def snapshot_command(restore: Restore) -> str:
+    """Return the command that asks for ``restore``, which has a snapshot."""
+    command = ["scaler", "restore", "--snapshot", str(restore.snapshot)]
+    if restore.fenced:
+        command += ["--dead-hosts", ",".join(restore.fenced.values())]
+    if restore.rebuilt:
+        command += ["--standby", ",".join(restore.rebuilt)]
+    return shlex.join(command)
 
 
 def must_be_replaceable(
@@ -26,7 +36,7 @@ def must_be_replaceable(
         return
     hint = "if that data is wrong, stop etcd there and restore again; to see the members: scaler status"
     if restore.snapshot:
-        hint = f"to lose all writes since the snapshot: {snapshot_restores.command(restore)}"
+        hint = f"to lose all writes since the snapshot: {snapshot_command(restore)}"
     raise GuardError(
         f"etcd has quorum on {host_list(protected)}: only a command that names a snapshot replaces its data", hint=hint
     )
