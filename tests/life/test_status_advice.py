@@ -240,12 +240,15 @@ def test_workers_that_have_lost_the_endpoint_are_no_problems_of_their_own(fault:
 
 
 @pytest.mark.long
-def test_a_restore_that_fails_before_the_swap_advises_its_own_command(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(StageData, "apply", lambda *_: {"m1": "the disk is full"})
+def test_a_restore_that_is_aborted_before_the_swap_advises_its_own_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    def abort(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(StageData, "apply", abort)
     with living(ONE) as life:
-        failed = life.run(f"restore --snapshot {life.run('snapshot').data['snapshot']}")
-        assert failed.error["hint"] == naming("scaler restore --snapshot")
-        assert "runs resume" not in failed.error["hint"]
+        aborted = life.run(f"restore --snapshot {life.run('snapshot').data['snapshot']}")
+        assert aborted.error["hint"] == naming("scaler restore --snapshot")
+        assert "runs resume" not in aborted.error["hint"]
         assert refused_advice(life) == []
 
 
