@@ -177,6 +177,10 @@ class Engine:
     def _continuation_hint(self) -> str:
         """Return the commands that resume this run and, if any host allows it, roll it back."""
         plan = self._context.plan
+        if plan.kind.view:
+            view_class = plan.kind.view()
+            if hint := view_class(plan).next_commands(self._run, {spec.step for spec in self._begun_steps}):
+                return str(hint)
         reversible_hosts = [host.name for host in plan.hosts if host.name not in self._why_irreversible_by_host]
         undoable = any(not commit_reason(plan, self._begun_on(name), completed=()) for name in reversible_hosts)
         return plan.next_commands(self._run, undoable=undoable)

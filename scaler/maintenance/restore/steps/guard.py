@@ -16,6 +16,16 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
+def snapshot_command(restore: Restore) -> str:
+    """Return the command that asks for ``restore``, which has a snapshot."""
+    command = ["scaler", "restore", "--snapshot", str(restore.snapshot)]
+    if restore.fenced:
+        command += ["--dead-hosts", ",".join(restore.fenced.values())]
+    if restore.rebuilt:
+        command += ["--standby", ",".join(restore.rebuilt)]
+    return shlex.join(command)
+
+
 def must_be_replaceable(
     cluster: Cluster, restore: Restore, members: Mapping[str, MemberFiles], *, names_file: bool
 ) -> None:
@@ -26,12 +36,7 @@ def must_be_replaceable(
         return
     hint = "if that data is wrong, stop etcd there and restore again; to see the members: scaler status"
     if restore.snapshot:
-        command = ["scaler", "restore", "--snapshot", str(restore.snapshot)]
-        if restore.fenced:
-            command += ["--dead-hosts", ",".join(restore.fenced.values())]
-        if restore.rebuilt:
-            command += ["--standby", ",".join(restore.rebuilt)]
-        hint = f"to lose all writes since the snapshot: {shlex.join(command)}"
+        hint = f"to lose all writes since the snapshot: {snapshot_command(restore)}"
     raise GuardError(
         f"etcd has quorum on {host_list(protected)}: only a command that names a snapshot replaces its data", hint=hint
     )
