@@ -12,7 +12,7 @@ from scaler.control_plane.remove import recipe as remove_master
 from scaler.control_plane.steps.membership import VERIFY_MEMBERSHIP
 from scaler.control_plane.steps.restart_api_servers import RESTART_API_SERVERS
 from scaler.model.plans.plan import Plan, StepSpec
-from scaler.model.plans.recipe import only_if, together
+from scaler.model.plans.recipe import together
 from scaler.model.plans.untouched import spare
 from scaler.nodes.hooks import recipe as hooks
 from scaler.nodes.leave.reset_hosts import RESET_HOSTS
@@ -25,19 +25,20 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
+_FINISH = (RESET_HOSTS, VERIFY_MEMBERSHIP, REMOVE_FROM_INVENTORY)
+_FOR_LOST = (WAIT_FOR_ETCD, SNAPSHOT_ETCD, RESTART_API_SERVERS, REMOVE_MEMBER, *_FINISH)
+
+
 def _runbook(removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps for the hosts called ``names``."""
-    if not removal.api:
-        return together(names, *remove_master.WITHOUT_API)
-    finish = (RESET_HOSTS, *only_if(not removal.masters_without_node, VERIFY_MEMBERSHIP), REMOVE_FROM_INVENTORY)
     if removal.dead:
-        return together(names, WAIT_FOR_ETCD, SNAPSHOT_ETCD, RESTART_API_SERVERS, REMOVE_MEMBER, *finish)
+        return together(names, *(_FOR_LOST if removal.api else remove_master.WITHOUT_API))
     return (
         *together([name for name in names if name in removal.voting], WAIT_FOR_ETCD, SNAPSHOT_ETCD),
         *together(names, RESTART_API_SERVERS),
         # Nothing is rolled back after a member is removed.
         *etcd_members.leave(names, removal.voting),
-        *together(names, *finish),
+        *together(names, *_FINISH),
     )
 
 

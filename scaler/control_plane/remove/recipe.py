@@ -51,7 +51,7 @@ class Removal(NamedTuple):
 
     ``voting`` are the hosts that are still members of etcd. ``dead`` means that all hosts are permanently
     lost. ``absent`` are requested names that are already removed everywhere. ``network`` means that the CNI keeps
-    objects for removed nodes; ``api`` that the API answered. ``masters_without_node`` stay, and are repaired later.
+    objects for removed nodes; ``api`` that the API answered.
     """
 
     hosts: tuple[Host, ...]
@@ -66,7 +66,6 @@ class Removal(NamedTuple):
     api: bool = True
     entries: NodeEntries | None = None
     endpoint_moves: tuple[EndpointMove, ...] = ()
-    masters_without_node: tuple[str, ...] = ()
 
 
 def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
@@ -111,7 +110,7 @@ def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[Step, ...]:
         DELETE_NODES,
         *drain_recipe.backend_deletion(cluster),
         *reset_steps(removal.entries, network=removal.network),
-        *only_if(not removal.masters_without_node, VERIFY_MEMBERSHIP),
+        VERIFY_MEMBERSHIP,
         REMOVE_FROM_INVENTORY,
     )
 
@@ -166,7 +165,7 @@ def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[Finding]:
     if why and not allow_even:
         raise GuardError(
             f"etcd would end with an even number of voting members: {why}",
-            hint="use --allow-even; or replace it with replace-master, or remove one more in the same command",
+            hint="use --allow-even, or remove one more in the same command; to replace a master, use replace-master",
         )
     risks = [Finding.impact("even-members", why)] if why else []
     for number, name in enumerate(leaving, 1):

@@ -143,7 +143,6 @@ def inspect(
             network=network.needs_leave_step,
             entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
             endpoint_moves=moves,
-            masters_without_node=without_node,
         )
 
 
@@ -295,7 +294,7 @@ def _check_membership(
 
 
 def _missing_node(name: str) -> Finding:
-    message = "it has no control-plane Node, so this run does not verify control-plane membership"
+    message = "it has no control-plane Node"
     fix = f"after the removal, repair the Node: scaler add-master {name}"
     return Finding.action("missing-master-node", message, fix=fix, subject=name)
 

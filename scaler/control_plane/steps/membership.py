@@ -163,6 +163,9 @@ class MembershipConsistent(NoUndo):
         # A new master that has failed in this run has its Node already.
         not_serving = hosts_except(context.plan.joining, {master.name for master in context.masters})
         optional_nodes = {*context.cluster.surplus_masters(), *(host.name for host in not_serving)}
+        if context.plan.dead and not context.plan.joining:
+            # A master's Node can be repaired only after a lost host is removed; the plan has named the missing ones.
+            optional_nodes.update(master.name for master in hosts_except(context.masters, context.plan.dead))
 
         def read_differences() -> list[str]:
             """Read the membership, keep it for the run's result, and return the differences between its sources."""
