@@ -237,7 +237,7 @@ def adopt(
         ),
     ] = None,
     with_keys: Annotated[
-        bool, typer.Option("--with-keys", help="Copy the CA keys from the masters; new masters need them.")
+        bool, typer.Option("--with-keys", help="Copy the keys of the CAs from the masters to pki_dir, for new masters.")
     ] = False,
     with_secrets: Annotated[
         bool,

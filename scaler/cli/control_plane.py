@@ -104,11 +104,11 @@ def add_master(
     Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
 
     Managed clusters:
-    Only TKE supports this command. HOST is then the ID of an existing server, and its system disk is erased.
+    Among the clouds, only TKE supports this command. HOST is then the ID of an existing server, and its system disk is erased.
 
     Details:
-    A host on standby is installed, and a worker is drained and promoted. For a host that is a master already, scaler
-    repairs its Node, the backends of the load balancers, and the API servers' --etcd-servers.
+    A host on standby is installed. A worker is drained and promoted, except on an adopted cluster. For a host that is a
+    master already, scaler repairs its Node, the backends of the load balancers, and the API servers' --etcd-servers.
 
     Exit code 0: all hosts are masters. 2: only some are, or a part is not done, like the restart of the only API
     server. 4: a host or the cluster failed preflight. 5: the change is unsafe. 9: a step failed, and no host became a

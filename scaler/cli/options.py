@@ -81,7 +81,8 @@ Dead = Annotated[
     bool,
     typer.Option(
         "--dead",
-        help="The hosts are permanently lost. scaler verifies that by SSH and in the cluster, and does not reset them.",
+        help="The hosts are permanently lost; power them off first. scaler verifies the loss by SSH and in the cluster, "
+        "and deletes them from the inventory without a reset.",
     ),
 ]
 MaxUnavailable = Annotated[int, Heading.DRAINS.option(min=1, help="Maximum number of nodes to drain in parallel.")]
@@ -107,7 +108,10 @@ VerifyFirst = Annotated[
 ]
 Rollback = Annotated[
     bool,
-    Heading.CLOUDS.option("--rollback", help="If not all nodes arrive, reduce the size to those that have."),
+    Heading.CLOUDS.option(
+        "--rollback",
+        help="If not all nodes arrive, reduce the size to those that have. Terminate new nodes that fail --verify.",
+    ),
 ]
 
 Verify = Annotated[
@@ -132,7 +136,9 @@ class ChangeFlags:
     allow_untested: AllowUntested = False
     prepare: Annotated[
         bool,
-        Heading.NEW_HOSTS.option("--prepare", help="Fix swap, packages and /etc/hosts, and move leftovers aside."),
+        Heading.NEW_HOSTS.option(
+            "--prepare", help="Turn swap off for good, install packages, fix /etc/hosts, move leftovers aside."
+        ),
     ] = False
     plan: PlanOnly = False
     expect: Annotated[

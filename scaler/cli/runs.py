@@ -66,7 +66,7 @@ scaler unlock --cluster prod
 
 scaler unlock --i-checked --cluster prod"""
 
-commands = command_group("runs", "List, stop, resume, roll back, give up and prune runs.")
+commands = command_group("runs", "List, stop, resume, roll back, abandon and prune runs.")
 
 
 @commands.command("list", epilog="Example: scaler runs list --cluster prod --unfinished")

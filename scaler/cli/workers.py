@@ -258,7 +258,9 @@ def scale(
     verify: Verify = False,
     provider_picks: Annotated[
         bool,
-        Heading.CLOUDS.option("--provider-picks", help="Let the cloud choose the machines to remove, without a drain."),
+        Heading.CLOUDS.option(
+            "--provider-picks", help="Let the cloud choose the machines; scaler does not drain them."
+        ),
     ] = False,
     drain_flags: DrainFlags,
     max_unavailable: MaxUnavailable = 1,

@@ -24,7 +24,7 @@ class Offered(NamedTuple):
 class Drain:
     """How nodes are drained; ``timeout`` is in seconds."""
 
-    timeout: Annotated[int, Offered("Timeout for draining one node: 300, 5m, 1h30m.")] = field(
+    timeout: Annotated[int, Offered("Timeout for each turn of evictions on a node: 300, 5m, 1h30m.")] = field(
         default=300, metadata={"ge": 1}
     )
     force: Annotated[
