@@ -104,7 +104,8 @@ def add_master(
     Until a host votes in etcd, a failure is rolled back; afterwards, run the same command again.
 
     Managed clusters:
-    Among the clouds, only TKE supports this command. HOST is then the ID of an existing server, and its system disk is erased.
+    Among the clouds, only TKE supports this command. HOST is then the ID of an existing server, and its system disk
+    is erased.
 
     Details:
     A host on standby is installed. A worker is drained and promoted, except on an adopted cluster. For a host that is a

@@ -81,8 +81,8 @@ Dead = Annotated[
     bool,
     typer.Option(
         "--dead",
-        help="The hosts are permanently lost; power them off first. scaler verifies the loss by SSH and in the cluster, "
-        "and deletes them from the inventory without a reset.",
+        help="The hosts are permanently lost; power them off first. scaler verifies the loss by SSH and in the "
+        "cluster, and deletes them from the inventory without a reset.",
     ),
 ]
 MaxUnavailable = Annotated[int, Heading.DRAINS.option(min=1, help="Maximum number of nodes to drain in parallel.")]
