@@ -34,7 +34,8 @@ _SECRETS = re.compile(
     ),
     re.DOTALL,
 )
-_ENDING = r"(?:passw(?:or)?d|passphrase|(?<![a-z])pass|pwd|secret|token|(?:api|access|private|secret)[-_]?key)"
+_KINDS_OF_KEY = r"(?:api|access|private|secret|encryption|licen[cs]e)[-_]?key"
+_ENDING = rf"(?:passw(?:or)?d|passphrase|(?<![a-z])pass|pwd|secret|token|{_KINDS_OF_KEY})"
 _ENDS_SECRET = re.compile(rf"(?:{_ENDING}|dsn)$", re.IGNORECASE)
 _FURTHER_NAME = re.compile(r"(?:pwd|dsn|\w[-_]key|(?<![a-z])auth|authorization|headers?)$", re.IGNORECASE)
 _PLAIN_VARIABLE = re.compile(r"(?i:GO[A-Z]+|\w+_PROXY|TZ|SSL_CERT_\w+|KUBE_\w+|HTTP2_\w+|DISABLE_HTTP2)")
