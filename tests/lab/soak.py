@@ -1,7 +1,7 @@
 """A cluster's life on the lab's hosts, for as long as one likes: `make soak MINUTES=10 SEED=7`.
 
 It draws from the commands of ``tests/life``, strikes most of them with a fault, follows the advice as printed, and then
-judges the cluster. The site's clients send requests all the time.
+judges the cluster. The cluster has the whole site: applications, webhooks, an aggregated API, logins and names.
 Each seed has a lab of its own, so two soaks can run side by side.
 """
 # ruff: noqa: T201 - the output is the story of the cluster
@@ -16,11 +16,12 @@ import shutil
 import signal
 import tempfile
 import time
-from contextlib import nullcontext
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from tests.lab.conftest import keep_labs, running_cluster
+from scaler.lab import lab
+from tests.lab.conftest import create_hosts, keep_labs
 from tests.lab.judge import assert_cluster_works
 from tests.lab.site import Site, running_site
 from tests.lab.soak_site import FRONT, LabSite
@@ -49,6 +50,8 @@ FAULTS = {
 }
 # No request of the applications' clients may fail because of these.
 HARMLESS_FAULTS = ("nothing happens", "the controller is killed", "the controller is interrupted", "a member is killed")
+# After a command with one of these words, the VIP can be on another host, which cuts the requests that are under way.
+BALANCERS = {"lb1", "lb2"}
 # A soak has too few rounds to leave these commands to chance: each has its turn once in ``CYCLE`` rounds.
 TURNS, CYCLE = {3: "restore --snapshot", 4: "upgrade"}, 7
 # A fault lasts for this many events of the run.
@@ -79,7 +82,9 @@ class Soak:
         self.site.restock()
         self._keep_two_workers()
         assert_cluster_works(self.cluster, seconds=180)
-        print("# the cluster works")
+        # The clients start only once each kind of their requests succeeds.
+        with self.site.api_site().traffic(self.site.words()["node"][0]):
+            print("# the cluster works")
         if not is_harmless:
             self.site.forget_front_connections()
 
@@ -99,7 +104,8 @@ class Soak:
         # The writer needs one endpoint and one history from its start to its end.
         writes = site.has_vip and not event and not line.startswith(("restore", "set-endpoint"))
         writer = writing(self.cluster.where, f"soak-{secrets.token_hex(3)}", pace=SELDOM) if writes else nullcontext()
-        with writer as written:
+        api_clients = self._api_clients([*edits, *line.split()]) if writes and not FAULTS[fault] else nullcontext()
+        with writer as written, api_clients:
             result = self._run_with_fault(line, fault)
             if event == "host":
                 # After a quick command, status would still find the Node Ready.
@@ -113,6 +119,20 @@ class Soak:
         site.must_have_all_writes()
         site.editor.correct()
         return fault in HARMLESS_FAULTS and not event and not line.startswith("restore")
+
+    @contextmanager
+    def _api_clients(self, arguments: list[str]) -> Iterator[None]:
+        """Run the API's clients on a node that ``arguments`` do not name; on a redundant cluster, none may fail."""
+        site = self.site
+        named = {argument.partition("=")[0] for argument in arguments}
+        # The masters come first, since scale chooses its workers itself.
+        node = next(name for name in site.words()["node"] if name not in named)
+        was_redundant = site.is_redundant()
+        with site.api_site().traffic(node) as traffic:
+            yield
+        print(traffic.report())
+        if was_redundant and site.is_redundant() and not named & BALANCERS:
+            assert not traffic.failures(), "requests to the API failed, although no host failed"
 
     def _keep_two_workers(self) -> None:
         """Add workers until the applications outlast the drain of one."""
@@ -203,6 +223,23 @@ class Soak:
         assert status.code == 0, f"all advice was followed, but: {json.dumps(status.data.get('problems'), indent=1)}"
 
 
+@contextmanager
+def cluster_with_site(name: str, state: Path) -> Iterator[LabSite]:
+    """Build a cluster with three masters and two workers, which depends on the site's servers from its start."""
+    lab.down(name)
+    try:
+        site = LabSite(create_hosts(name, state, *UP))
+        site.start_servers()
+        for line in ("init", "add-node n1 n2", "add-master m2 m3"):
+            assert site.run(line).code == 0
+        site.start_front()
+        site.api_site().install()
+        yield site
+    finally:
+        if not keep_labs():
+            lab.down(name)
+
+
 def main() -> None:
     """Read the options, make the lab, soak."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -213,18 +250,16 @@ def main() -> None:
     # The journals and snapshots stay if the soak fails.
     state = Path(tempfile.mkdtemp(prefix="soak-"))
     print(f"state directories: {state}")
-    with running_cluster(f"soak{options.seed}", state / "first", keep=keep_labs(), up=UP) as cluster:
-        site = LabSite(cluster)
-        for line in ("add-node n1 n2", "add-master m2 m3"):
-            assert site.run(line).code == 0
-        site.start_front()
-        with running_site(cluster, rate=REQUESTS_PER_SECOND, front=FRONT) as applications:
-            # A restore keeps the applications, since they are in the snapshot.
-            assert site.run("snapshot").code == 0
-            soak = Soak(site, applications, random.Random(options.seed))  # noqa: S311 - replays, no secret
-            end = time.monotonic() + options.minutes * 60
-            while time.monotonic() < end:
-                soak.play_round()
+    with (
+        cluster_with_site(f"soak{options.seed}", state / "first") as site,
+        running_site(site.cluster, rate=REQUESTS_PER_SECOND, front=FRONT) as applications,
+    ):
+        # A restore keeps the applications, since they are in the snapshot.
+        assert site.run("snapshot").code == 0
+        soak = Soak(site, applications, random.Random(options.seed))  # noqa: S311 - replays, no secret
+        end = time.monotonic() + options.minutes * 60
+        while time.monotonic() < end:
+            soak.play_round()
     shutil.rmtree(state)
     print(f"{soak.rounds} rounds, seed {options.seed}: all held")
 

@@ -14,6 +14,8 @@ import yaml
 from scaler.lab import inventory
 from tests.lab.inventory_edits import move_host, set_variables
 from tests.lab.relabel import RELABEL, older_patch
+from tests.lab.site.api import ApiSite
+from tests.lab.site.api.hosts import SiteHosts
 from tests.life.advice import Result, command_line
 from tests.life.commands import host_words
 from tests.life.edits import Editor
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
 GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
-# A host on standby that no command and no fault gets: it has the applications' load balancer, and their clients.
+# A host on standby that no command and no fault gets: it has the site's servers, and the applications' load balancer.
 FRONT = "m4"
 FRONT_CONFIG = """
 global
@@ -73,6 +75,10 @@ class LabSite:
     @property
     def has_vip(self) -> bool:
         return bool(self._variables()["api_endpoint"] == self._vip_endpoint)
+
+    def api_site(self) -> ApiSite:
+        """Return the webhooks, logins and names of the site, for the present endpoint."""
+        return ApiSite(self.cluster, {"endpoint": self._variables()["api_endpoint"]}, FRONT)
 
     def is_redundant(self) -> bool:
         """Return whether the API outlasts the loss of any host."""
@@ -132,6 +138,12 @@ class LabSite:
         move_host(self.cluster, name, *groups)
 
     # Hosts.
+
+    def start_servers(self) -> None:
+        """Start the site's issuer, webhook and name server, and name them in the inventory."""
+        servers = SiteHosts(self.cluster.hosts, FRONT)
+        servers.set_up()
+        set_variables(self.cluster, **servers.variables())
 
     def start_front(self) -> None:
         # Otherwise scale could make it a worker.
@@ -205,6 +217,7 @@ class LabSite:
         for name in filter(self.is_off, self.cluster.hosts):
             print(f"# {name} is reinstalled")
             self.cluster.reset_host(name)
+            SiteHosts(self.cluster.hosts, FRONT).let_resolve(name)
         self.lost.clear()
         inventory._extend(self.cluster.inventory, list(self.cluster.hosts.values()))
 

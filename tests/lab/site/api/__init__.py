@@ -15,7 +15,7 @@ from tests.figures import FIGURES
 from tests.lab.judge import Judge
 from tests.lab.site.api import extensions, names
 from tests.lab.site.api.clients import Settings
-from tests.lab.site.api.hosts import SiteHosts
+from tests.lab.site.api.hosts import FRONT, SiteHosts
 from tests.lab.site.api.server import MUTATION
 from tests.lab.site.api.traffic import ApiTraffic, sending
 
@@ -42,11 +42,11 @@ PATHS = {
 class ApiSite:
     """The site on a cluster with two workers, whose hosts ``SiteHosts`` has set up.
 
-    ``balancers`` has the ADDRESS:PORT of each load balancer.
+    ``balancers`` has the ADDRESS:PORT of each load balancer, and ``front`` is the host of the site's servers.
     """
 
-    def __init__(self, cluster: LabCluster, balancers: Mapping[str, str]) -> None:
-        self.hosts = SiteHosts(cluster.hosts)
+    def __init__(self, cluster: LabCluster, balancers: Mapping[str, str], front: str = FRONT) -> None:
+        self.hosts = SiteHosts(cluster.hosts, front)
         self.judge = Judge(cluster)
         self.balancers = balancers
 
@@ -90,8 +90,8 @@ class ApiSite:
         assert not traffic.failures(), report
         assert all(counts.requests for counts in traffic.values()), report
 
-    def traffic(self) -> AbstractContextManager[ApiTraffic]:
-        """Send requests through the load balancers, the Service kubernetes and the cluster's DNS."""
+    def traffic(self, node: str = CLIENT_HOST) -> AbstractContextManager[ApiTraffic]:
+        """Send requests from ``node`` through the load balancers, the Service kubernetes and the cluster's DNS."""
         services = self.judge.get("services", "--all-namespaces")
         settings = Settings(
             servers={**self.balancers, "service": f"{services['kubernetes']['spec']['clusterIP']}:443"},
@@ -104,7 +104,7 @@ class ApiSite:
             domain_address=self.hosts.address,
             rate=RATE,
         )
-        return sending(settings, ["nsenter", "--net", f"--target={self.hosts.hosts[CLIENT_HOST].leader}"])
+        return sending(settings, ["nsenter", "--net", f"--target={self.hosts.hosts[node].leader}"])
 
     def _write_credential(self) -> Path:
         user = yaml.safe_load((self.judge.inventory / "admin.kubeconfig").read_text())["users"][0]["user"]

@@ -1,4 +1,4 @@
-"""What the site has outside the cluster: its servers on lb1, and the names that its hosts resolve."""
+"""What the site has outside the cluster: its servers on one host, and the names that its hosts resolve."""
 
 from __future__ import annotations
 
@@ -19,20 +19,27 @@ OIDC_FLAGS = {"oidc-issuer-url": names.ISSUER, "oidc-client-id": names.AUDIENCE,
 
 
 class SiteHosts:
-    def __init__(self, hosts: Mapping[str, Any]) -> None:
+    """``front`` is the host of the servers."""
+
+    def __init__(self, hosts: Mapping[str, Any], front: str = FRONT) -> None:
         self.hosts = hosts
-        self.address = str(hosts[FRONT].address)
-        self.directory: Path = hosts[FRONT].lab.root / "shared" / "site"
+        self.front = front
+        self.address = str(hosts[front].address)
+        self.directory: Path = hosts[front].lab.root / "shared" / "site"
 
     def set_up(self) -> None:
         """Start the servers, and let each host resolve their names."""
         files.write(self.directory)
         known = (names.POLICY_NAME, names.MIRROR_NAME, f"*.{names.APPS_DOMAIN}")
-        self._start(FRONT, "name_server", self.address, *known)
-        self._start(FRONT, "server", SHARED, str(names.TLS_PORT), str(names.PLAIN_PORT))
+        self._start(self.front, "name_server", self.address, *known)
+        self._start(self.front, "server", SHARED, str(names.TLS_PORT), str(names.PLAIN_PORT))
         for name in self.hosts:
-            self._set_name_server(name, self.address)
-            self._add_lines(name)
+            self.let_resolve(name)
+
+    def let_resolve(self, name: str) -> None:
+        """Give a host the site's name server and lines of /etc/hosts."""
+        self._set_name_server(name, self.address)
+        self._add_lines(name)
 
     def variables(self) -> dict[str, Any]:
         """Return the inventory's variables with which a cluster uses the servers."""
