@@ -109,9 +109,10 @@ def test_pods_that_do_not_start_elsewhere_fail_the_removal_and_the_node_is_uncor
 
 def test_once_the_webhook_is_deleted_the_same_command_removes_the_node(served: Cluster) -> None:
     served.kubectl("delete", "validatingwebhookconfigurations", "uninstalled", "--ignore-not-found")
-    # The controller's next try may be minutes away.
-    served.kubectl("rollout", "restart", "deployment/web")
-    wait_until(lambda: ready(served) == REPLICAS, "the Deployment runs again", timeout=60)
+    # The controller's next try may be minutes away, also for a pod of CoreDNS that the last drain has evicted.
+    for namespace, name in (("default", "web"), ("kube-system", "coredns")):
+        served.kubectl(f"--namespace={namespace}", "rollout", "restart", f"deployment/{name}")
+        served.kubectl(f"--namespace={namespace}", "rollout", "status", f"deployment/{name}", "--timeout=2m")
     code, envelope = served.change("remove-node", "n2")
     assert (code, envelope["data"]["removed"]) == (0, ["n2"]), envelope
     assert ready(served) == REPLICAS

@@ -274,6 +274,8 @@ class NodeDrain:
         elif self._earlier_pods_down:
             # More pods are Ready than when they were counted.
             evicted.record([self._name])
+            # The first turn has the whole timeout, like the others.
+            self._seconds_left = self._turn_seconds
         self._earlier_pods_down = down
         self._awaits_earlier_drains = bool(down)
         return bool(down)

@@ -1,11 +1,14 @@
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.drain.steps.drain_nodes import DRAIN_NODES as STEP
+from scaler.drain.steps.evicted import ANNOTATION
 from scaler.model.drain import Drain
+from scaler.model.plans.plan import StepSpec
 from tests.fakes.kube import Status
 from tests.fakes.leaving import leaving
 from tests.messages import naming
@@ -285,3 +288,21 @@ def test_the_plan_describes_what_happens_to_each_pod(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     lines: Sequence[str] = STEP.describe(fakes.context.plan, fakes.context.cluster.settings)
     assert "30 s" in lines[0]
+
+
+def test_the_wait_for_the_pods_of_an_earlier_drain_leaves_the_node_its_whole_timeout(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1", steps=(StepSpec(step=STEP.name, hosts=("n1",)),))
+    fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
+    guarded(fakes, 1)
+    fakes.kube.add("ReplicaSet", "dns", "default", spec={"replicas": 1})["metadata"]["uid"] = "uid-dns"
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns", "uid": "uid-dns"}
+    fakes.kube.annotate(["n1"], {ANNOTATION: json.dumps([["default", owner, 1, ["dns-1"]]])})
+    returns_at = fakes.clock.monotonic() + 25
+
+    def return_late() -> None:
+        if fakes.clock.monotonic() >= returns_at and "dns-2" not in fakes.kube.of("Pod"):
+            fakes.kube.add_pod("dns-2", "w1", "ReplicaSet/dns")
+
+    fakes.kube.before_get.append(return_late)
+    assert drained(fakes)["n1"] == naming("30 s", "PodDisruptionBudget default/db")
+    assert fakes.clock.monotonic() >= returns_at + 30
