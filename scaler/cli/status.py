@@ -76,8 +76,8 @@ def status(
 ) -> None:
     """Show the health of a cluster, its pools and its next jobs.
 
-    A check takes about ten seconds if parts of the cluster are down, and at most 30 if they answer slowly. Nothing is
-    changed.
+    A check takes about ten seconds if parts of the cluster are down. It waits at most 30 seconds for slow hosts, and
+    ten more for their power states. Nothing is changed.
 
     Exit code 0: healthy, perhaps with warnings. 4: unhealthy, or partly unknown. 7: no answer.
     """

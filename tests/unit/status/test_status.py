@@ -432,6 +432,18 @@ def test_a_source_that_times_out_does_not_delay_the_others(silent: Callable[[], 
     assert answers["deaf"].message == "no answer within 0.2 s (timeout_factor=1)"
 
 
+def test_a_host_that_hangs_is_named_when_the_limit_is_reached(
+    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, silent: Callable[[], str]
+) -> None:
+    def hang(host: Host, _argv: list[str], _stdin: str) -> None:
+        if host.name == "m2":
+            silent()
+
+    monkeypatch.setattr(use_case, "SECONDS", 5.0)
+    plane.fakes.ssh.programs.insert(0, hang)
+    assert messages(collect(plane))[0] == naming("m2", "no answer within")
+
+
 def test_external_etcd_is_queried_on_its_hosts(tmp_path: Path) -> None:
     cluster = FakeControlPlane(tmp_path, masters=2, etcd=3)
     add_dns(cluster)
