@@ -133,7 +133,8 @@ def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, st
     """Return the warnings about the inventory that was written from ``draft``."""
     found = unresolved(cluster.hosts().values())
     several = len(given.get("masters") or draft.groups["masters"]) > 1 or len(cluster.loadbalancers) > 1
-    if several and (single := find_single_point(cluster)):
+    later_masters = [host for host in cluster.standby if host.name in given.get("masters", ())]
+    if several and (single := find_single_point(cluster, new_masters=later_masters)):
         option = "a second load balancer" if cluster.settings.vip else "--vip"
         before_init = "" if draft.kubeconfig else f"write the inventory again with {option}; or, after init, "
         found.append(Finding.action("single-point-of-failure", single.message, fix=before_init + single.next))

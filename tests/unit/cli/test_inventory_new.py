@@ -62,6 +62,15 @@ def test_masters_get_a_shared_endpoint(
 
 
 @pytest.mark.ansible
+@pytest.mark.parametrize("options", [(), ("--vip", "192.0.2.10")])
+def test_a_single_load_balancer_is_no_reason_to_add_listed_masters(tmp_path: Path, options: tuple[str, ...]) -> None:
+    done = invoke_cli("new", str(tmp_path / "prod"), *THREE, "--loadbalancers", "192.0.2.9", *options)
+    assert "lb1 is a single point of failure" in done.output
+    assert "add-master m2 m3" in done.output
+    assert "add-master HOST" not in done.output
+
+
+@pytest.mark.ansible
 def test_on_a_terminal_several_masters_are_prompted_for_a_vip(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
     answers = f"{THREE[1]}\n\n\n192.0.2.10\n"
