@@ -78,14 +78,13 @@ class RenewalView(ChangeView):
                 yield words.format(hosts=self.format_hosts(names))
 
     def effects(self, edits: Sequence[str]) -> Iterator[str]:
-        """Yield the restarts of services; all other ``edits`` of a renewal are on load balancers."""
+        """Yield the restarts of services before the other changes."""
         hosts_by_services: dict[str, list[str]] = {}
         for name, services in self._renewal.restarts.items():
             hosts_by_services.setdefault(", ".join(services), []).append(name)
         restarts = [f"{self.format_hosts(names)}: {services}" for services, names in hosts_by_services.items()]
         yield from section("Restarts:", restarts)
-        for line in edits:
-            yield f"Load balancers: {line}"
+        yield from super().effects(edits)
 
     def rollback(self) -> str:
         """Return until when the previous certificates can be restored."""

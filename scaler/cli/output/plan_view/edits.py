@@ -57,7 +57,7 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     tainted = [name for name in plan.unhealthy_hosts if name in nodes]
     yield tainted, "left out; if its kubelet does not answer, its Node is tainted during the run and gets no pods"
     if plan.has_step(Tag.EVICTS_DNS):
-        yield plan.dns_nodes, "evict CoreDNS pods one at a time"
+        yield plan.dns_nodes, "evict CoreDNS pods one at a time, if all run on one node"
 
 
 def _reachable(plan: Plan, hosts: Iterable[Host]) -> list[str]:

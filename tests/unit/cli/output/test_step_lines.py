@@ -159,7 +159,7 @@ def test_the_printed_hosts_are_those_that_change(
 
 def test_the_first_worker_changes_the_only_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     opened(with_dns_on_m1(tmp_path), monkeypatch, tmp_path)
-    assert "m1: evict CoreDNS pods one at a time\nNot changed: the load balancers\n" in (
+    assert "m1: evict CoreDNS pods one at a time, if all run on one node\nNot changed: the load balancers\n" in (
         invoke_cli("add-node", "w1", "--plan").stdout
     )
     assert run_json("add-node", "w1", "--plan")["data"]["plan"]["untouched"] == "the load balancers"

@@ -26,6 +26,12 @@ def test_a_rollback_restarts_a_worker_that_has_loaded_its_new_certificates(clust
     assert cluster.loaded == before
 
 
+def test_the_plan_lists_changes_on_other_hosts_like_any_plan(cluster: DockerCluster) -> None:
+    cluster.end_in(7)
+    plan = invoke_cli("certs", "renew", "--plan").stdout
+    assert "lb1" in plan.partition("Changes on existing hosts:")[2]
+
+
 @pytest.mark.parametrize(("days", "new_days"), [(7, 365), (3000, 3000)])
 def test_the_plan_shows_the_end_that_a_certificate_gets(cluster: DockerCluster, days: int, new_days: int) -> None:
     cluster.end_in(days, ["w1"])
