@@ -69,9 +69,11 @@ def test_a_change_survives_a_cut_link_and_is_applied_once(cluster: Cluster, held
                 held.mend()
     assert (process.returncode, event["data"]["added"]) == (0, ["n1"]), event
     assert lost == 1
-    # The join itself restarts the kubelet, and nothing else.
+    # The join itself restarts only the kubelet. A recent kube-proxy exits if its Node gets its address that late.
+    has_exited = held.exec(["systemctl", "show", "-P", "NRestarts", HELD]).out.strip() != "0"
+    restarted = ("kubelet ", "kube-proxy ") if has_exited else ("kubelet ",)
     after = cluster.processes("n1")
-    once = {name: since for name, since in during.items() if not name.startswith("kubelet ")}
+    once = {name: since for name, since in during.items() if not name.startswith(restarted)}
     assert once.items() <= after.items(), (during, after)
     assert {name.split()[0] for name in once} >= {"containerd", "kube-proxy"}
     assert units_of_ours(held) == []

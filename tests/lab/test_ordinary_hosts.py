@@ -113,7 +113,8 @@ def test_preflight_names_each_cause(cluster: Cluster, faults: dict[str, dict[str
         plant(cluster, name, *planted)
     found = refusals(cluster)
     assert [why for name in faults for why in faults[name].values() if why not in found.get(name, "")] == [], found
-    assert {name: text.count("\n") for name, text in found.items()} == {n: len(each) for n, each in faults.items()}
+    counts = {name: text.count("\n") for name, text in found.items()}
+    assert counts == {name: len(each) for name, each in faults.items()}, "\n".join(found.values())
     assert not re.search("s3cret|Python", str(found))
 
 
