@@ -121,10 +121,6 @@ ROUNDS: tuple[dict[str, tuple[Fault, ...]], ...] = (
                 shell("mount --bind /usr/local/bin /usr/local/bin && mount -o remount,bind,ro /usr/local/bin"),
                 "/usr/local/bin is on a read-only file system",
             ),
-            (
-                shell("mkdir -p /etc/kubernetes/pki && echo another > /etc/kubernetes/pki/ca.crt"),
-                "belongs to another cluster",
-            ),
             (cloned, "is also n1's"),
             (
                 shell("mount --bind /proc/sys /proc/sys && mount -o remount,bind,ro /proc/sys"),
@@ -139,6 +135,12 @@ ROUNDS: tuple[dict[str, tuple[Fault, ...]], ...] = (
                 "leftovers of an earlier installation: /var/lib/kubelet/pki",
             ),
             (shell("ip route add 10.244.77.0/24 dev lo"), "its route 10.244.77.0/24 overlaps the pod network"),
+        ),
+        "n4": (
+            (
+                shell("mkdir -p /etc/kubernetes/pki && echo another > /etc/kubernetes/pki/ca.crt"),
+                "belongs to another cluster",
+            ),
         ),
     },
     {

@@ -55,7 +55,8 @@ def test_local_volumes_are_refused_by_their_affinity_with_or_without_a_pod(two: 
     message = refusal(two)
     assert "local volume of claim lvm" in message
     assert "volume idle of claim default/idle" in message
-    assert "both" not in message
+    # The other node may mount this path too, but has none of its data.
+    assert "local volume of claim both" in message
     assert two.change("remove-node", "n2", "--plan", "--allow-volume-loss")[0] == 0
 
 
