@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from scaler.clients.ssh import host_files, host_script
-from scaler.errors import PreflightError, StepError
+from scaler.errors import PreflightError
 from scaler.install.reference.component_files import find
 from scaler.model import setting_lines
 
@@ -43,21 +43,7 @@ def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
             host_files.replace_for_service(ssh, host, change)
 
 
-def stop_or_restart_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
-    """Stop or restart an API server without waiting for watches; it must not be a load balancer's backend."""
-    failed = f"{host.name}: systemctl {verb} kube-apiserver"
-    if verb == "stop":
-        host_script.must_change(ssh, host, "units.terminate", {"unit": UNIT, "wait": True}, failed=failed, timeout=180)
-        return
-    request = {"name": "kube-apiserver", "unit": UNIT}
-    attempt = host_script.change(
-        ssh,
-        host,
-        "units.restart",
-        request,
-        host_script.ErrorReport,
-        failed="kube-apiserver was not restarted",
-        timeout=180,
-    )
-    if attempt.error:
-        raise StepError(f"{failed}: {attempt.error}")
+def stop_api_server(ssh: Ssh, host: Host) -> None:
+    """Stop an API server without waiting for watches; it must not be a load balancer's backend."""
+    failed = f"{host.name}: systemctl stop kube-apiserver"
+    host_script.must_change(ssh, host, "units.terminate", {"unit": UNIT, "wait": True}, failed=failed, timeout=180)

@@ -176,17 +176,15 @@ class MasterInstaller(ABC):
     # Methods for changing a running master.
 
     @abstractmethod
-    def write_etcd_servers(
-        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
-    ) -> None:
-        """Write --etcd-servers wherever the API server reads it, and ``restart`` the API server if asked to."""
+    def write_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
+        """Write --etcd-servers wherever the API server reads it, without a restart."""
 
     def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
         """Write ``urls``, the --etcd-servers of the running API server, back to its files.
 
         An earlier change may have written another list without a restart.
         """
-        self.write_etcd_servers(ssh, run_playbook, host, urls, restart=False)
+        self.write_etcd_servers(ssh, run_playbook, host, urls)
 
     @abstractmethod
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
@@ -336,19 +334,13 @@ class TemplateMasters(MasterInstaller):
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Do nothing: the playbook restarts a unit whose files it changes."""
 
-    def write_etcd_servers(
-        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
-    ) -> None:
+    def write_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
         """Write scaler's environment file, and the unit or a drop-in if somebody put the list there."""
         unit = ssh.run(host, ["systemctl", "cat", etcd_servers.UNIT]).out
         in_unit = setting_lines.with_value(unit, "etcd-servers", "") is not None
-        run = [etcd_servers.UNIT] if restart and not in_unit else []
-        run_playbook("apiserver_lists.yml", {"scaler_run": run, "kube_apiserver_etcd_servers": list(urls)})
+        run_playbook("apiserver_lists.yml", {"scaler_run": [], "kube_apiserver_etcd_servers": list(urls)})
         if in_unit:
             etcd_servers.write(ssh, host, urls)
-        # The playbook restarts nothing if its file had the list already.
-        if restart and (in_unit or set(running.read_flags(ssh, host).etcd_servers) != set(urls)):
-            etcd_servers.stop_or_restart_api_server(ssh, host, "restart")
 
     def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
         """Run the playbook only if the environment file has another list."""

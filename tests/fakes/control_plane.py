@@ -488,12 +488,15 @@ class FakeControlPlane:
         for name, balancer in self.balancers.items():
             if self._has_clients(name) and APISERVER in machine.units and machine.host.address in balancer.sends_to:
                 self.outages.append(f"{machine.host.name} was {how} while {name} sent to it")
+        # The next process reads the file again.
+        if APISERVER in machine.units and (urls := machine.files.get("/etc/kubernetes/kube-apiserver.env")):
+            machine.lists = tuple(urls.split(","))
 
     def _roll(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         del check
-        machine = self.machines[host.name]
-        changed = self._list(machine, variables["kube_apiserver_etcd_servers"])
-        return self._start(machine, APISERVER, changed=changed) if APISERVER in variables["scaler_run"] else ""
+        assert variables["scaler_run"] == []
+        self._list(self.machines[host.name], variables["kube_apiserver_etcd_servers"])
+        return ""
 
     def _balance(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         servers = {each["name"]: each["address"] for each in variables["lb_masters"]}
@@ -635,6 +638,8 @@ class FakeControlPlane:
                 return self._stop_units(machine, request_of(stdin)["units"])
             case [_, "-", "units.terminate"]:
                 return self._stop_units(machine, [request_of(stdin)["unit"]])
+            case [_, "-", "units.restart"] if request_of(stdin)["unit"] == APISERVER:
+                return returned(error=self._start(machine, APISERVER, changed=True))
             case [_, "-", "units.start"]:
                 return self._start_units(machine, request_of(stdin)["units"])
             case ["systemctl", "show", "--property=SubState", unit]:

@@ -20,7 +20,7 @@ from scaler.errors import StepError
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.plans.step import Step, Tag
-from scaler.session.units import api_endpoints
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -95,8 +95,9 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         return
 
     def write_and_restart() -> None:
-        api_endpoints.withdraw(context, master)
-        installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
+        installer.write_etcd_servers(context.ssh, run_on_master, master, urls)
+        if error := units.restart(context, master, running.APISERVER, APISERVER):
+            raise StepError(f"{master.name}: systemctl restart kube-apiserver: {error}")
 
     context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
     restart = HostRestart(context, master, policy=may_stop.RESTART)
@@ -114,7 +115,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
             "without an outage",
             hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
         )
-    installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
+    installer.write_etcd_servers(context.ssh, run_on_master, master, urls)
     context.postpone(master.name, POSTPONED_RESTART)
 
 

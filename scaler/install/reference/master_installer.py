@@ -223,17 +223,13 @@ class ReferenceMasters(MasterInstaller):
         if set(running.read_flags(ssh, host).etcd_servers) != set(urls):
             self.prepare_stop(ssh, host)
 
-    def write_etcd_servers(
-        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
-    ) -> None:
+    def write_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
         """Change --etcd-servers in the files that the other installer wrote."""
         etcd_servers.write(ssh, host, urls)
-        if restart:
-            etcd_servers.stop_or_restart_api_server(ssh, host, "restart")
 
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server, and kill it if only watches keep it running."""
-        etcd_servers.stop_or_restart_api_server(ssh, host, "stop")
+        etcd_servers.stop_api_server(ssh, host)
 
     def master_nodes(self, kube: Kube) -> None:
         """Return None: other installers label masters in any way, or do not register them as Nodes."""

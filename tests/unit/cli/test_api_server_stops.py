@@ -7,7 +7,7 @@ import json
 import pytest
 
 from scaler.errors import UnmetError
-from tests.fakes.api_service import FakeApiService
+from tests.fakes.api_service import RENEWAL_SECONDS, FakeApiService
 from tests.fakes.control_plane import APISERVER
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.daemonsets import FakeDaemonSets
@@ -62,6 +62,26 @@ def test_an_api_server_without_a_shutdown_delay_leaves_the_service_before_it_sto
     service = FakeApiService(cluster)
     machines.scaler(*line.split(), "--yes")
     assert {stop for stop in service.stops if stop[0] in MASTERS} == {(name, False) for name in MASTERS}
+
+
+@pytest.mark.parametrize("line", ["remove-master m3 --allow-even", "reboot m1 m2 m3"])
+def test_slow_preparations_come_before_the_api_server_leaves_the_service(cluster, machines, line):
+    fakes = cluster.fakes
+    write_list = fakes.playbooks.programs["apiserver_lists.yml"]
+
+    def write_list_slowly(*arguments):
+        fakes.clock.sleep(RENEWAL_SECONDS)
+        return write_list(*arguments)
+
+    def stop_member_slowly(_host, argv, _stdin):
+        if "units.start_later" in argv:
+            fakes.clock.sleep(RENEWAL_SECONDS)
+
+    fakes.playbooks.programs["apiserver_lists.yml"] = write_list_slowly
+    fakes.ssh.programs.insert(0, stop_member_slowly)
+    service = FakeApiService(cluster)
+    machines.scaler(*line.split(), "--yes")
+    assert set(service.stops) == {(name, False) for name in MASTERS}
 
 
 def test_the_lease_is_found_below_another_prefix(cluster, machines):

@@ -25,7 +25,7 @@ from scaler.model.journal_facts import RebootIntent
 from scaler.model.plans.plan import Reboots
 from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.run_state import RunState
-from scaler.session.units import api_pause
+from scaler.session.units import api_endpoints, api_pause
 from scaler.session.units import control as units
 from scaler.session.units.control import failing_units
 
@@ -165,6 +165,9 @@ def _reboot(context: StepContext, host: Host) -> None:
     hold_api_server(context, host)
     if stops_member:
         api_pause.stop_for_reboot(context, host)
+    if context.is_master(host):
+        # Last, since the API server returns to the Service within seconds.
+        api_endpoints.withdraw(context, host)
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)

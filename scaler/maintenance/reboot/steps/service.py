@@ -18,7 +18,6 @@ from scaler.errors import StepError
 from scaler.model.findings import Finding
 from scaler.model.plans.step import NoUndo, Right, Step, Tag
 from scaler.model.run_state import RunState
-from scaler.session.units import api_endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -83,7 +82,6 @@ def hold_api_server(context: StepContext, host: Host) -> None:
     # scaler's kubeconfig may name this master. The Lease and the shared journal use the same client.
     context[_USUAL_SERVER][host.name] = context.kube.server
     context.kube.server = client_for(context, others[0]).server
-    api_endpoints.withdraw(context, host)
 
 
 def release_api_server(context: StepContext, host: Host) -> None:
