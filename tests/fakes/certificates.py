@@ -163,6 +163,9 @@ class CertifiedCluster(FakeControlPlane):
         if script not in {"certificates", "renewal"} and argv[-1] != "units.restart":
             return None
         request, records = request_of(stdin), str(self.place(host.name) / "records")
+        # A master that has joined since has no certificates here, so the fake of the control plane restarts it.
+        if request.get("unit") == APISERVER and "kube-apiserver" not in self.services.get(host.name, ()):
+            return None
         if script != "certificates":
             self._did(f"{function} {host.name} {request.get('name', '')}".strip())
         with self._guard:
