@@ -1,10 +1,10 @@
-"""Change ``--etcd-servers`` where another installer wrote it, and restart or stop such an API server."""
+"""Change ``--etcd-servers`` where another installer wrote it."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.clients.ssh import host_files, host_script
+from scaler.clients.ssh import host_files
 from scaler.errors import PreflightError
 from scaler.install.reference.component_files import find
 from scaler.model import setting_lines
@@ -41,9 +41,3 @@ def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
     for change in find_changes(ssh, host, urls):
         if change.new != change.old:
             host_files.replace_for_service(ssh, host, change)
-
-
-def stop_api_server(ssh: Ssh, host: Host) -> None:
-    """Stop an API server without waiting for watches; it must not be a load balancer's backend."""
-    failed = f"{host.name}: systemctl stop kube-apiserver"
-    host_script.must_change(ssh, host, "units.terminate", {"unit": UNIT, "wait": True}, failed=failed, timeout=180)

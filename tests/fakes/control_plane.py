@@ -409,6 +409,10 @@ class FakeControlPlane:
         machine.files["/etc/kubernetes/kube-apiserver.env"] = ",".join(urls)
         return before != machine.files["/etc/kubernetes/kube-apiserver.env"]
 
+    def _read_list(self, machine: Machine) -> None:
+        if urls := machine.files.get("/etc/kubernetes/kube-apiserver.env"):
+            machine.lists = tuple(urls.split(","))
+
     def _start(self, machine: Machine, unit: str, *, changed: bool) -> str:
         if unit in machine.units and not (unit == APISERVER and changed):
             return ""
@@ -418,7 +422,7 @@ class FakeControlPlane:
                 return f"{unit} does not start: {why}"
         if unit == APISERVER:
             self._stopped(machine, "restarted")
-            machine.lists = tuple(machine.files["/etc/kubernetes/kube-apiserver.env"].split(","))
+            self._read_list(machine)
             self._did(f"start {machine.host.name} {len(machine.lists)}")
         machine.units.add(unit)
         if unit == APISERVER:
@@ -489,8 +493,8 @@ class FakeControlPlane:
             if self._has_clients(name) and APISERVER in machine.units and machine.host.address in balancer.sends_to:
                 self.outages.append(f"{machine.host.name} was {how} while {name} sent to it")
         # The next process reads the file again.
-        if APISERVER in machine.units and (urls := machine.files.get("/etc/kubernetes/kube-apiserver.env")):
-            machine.lists = tuple(urls.split(","))
+        if APISERVER in machine.units:
+            self._read_list(machine)
 
     def _roll(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         del check

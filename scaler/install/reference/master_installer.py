@@ -14,7 +14,7 @@ from scaler.clients.probes import running
 from scaler.clients.probes.components import collect
 from scaler.clients.probes.components.read import of_unit
 from scaler.clients.probes.components.unit_files import resolve_command
-from scaler.clients.ssh import on_each
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import PreflightError, StepError
 from scaler.host.static_routes import UNIT, UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
@@ -229,7 +229,9 @@ class ReferenceMasters(MasterInstaller):
 
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server, and kill it if only watches keep it running."""
-        etcd_servers.stop_api_server(ssh, host)
+        failed = f"{host.name}: systemctl stop kube-apiserver"
+        arguments = {"unit": etcd_servers.UNIT, "wait": True}
+        host_script.must_change(ssh, host, "units.terminate", arguments, failed=failed, timeout=180)
 
     def master_nodes(self, kube: Kube) -> None:
         """Return None: other installers label masters in any way, or do not register them as Nodes."""
