@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, TypeGuard
 from scaler.applied.working_copy import WorkingCopy
 from scaler.clients.kube import ForbiddenError, InvalidError, applied
 from scaler.clients.kube.applied import AppliedInventory, AppliedRecord
-from scaler.engine import lock
+from scaler.engine import history, lock
 from scaler.engine.shared import last_changes
 from scaler.errors import ScalerError
 from scaler.model.findings import Finding
+from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
 from scaler.model.plans.step import Tag
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.clients.kube.journals import StoredJournal
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
     from scaler.engine.runner import Runner
     from scaler.model.plans.plan import AnyPlan
 
@@ -35,7 +37,28 @@ def read(session: Runner) -> AppliedRecord:
     journals = session.shared_journals
     if journals and journals.error and not journals.stored:
         raise journals.error
-    return last_changes.merge(applied.read(session.kube), journals_of(session))
+    record = last_changes.merge(applied.read(session.kube), journals_of(session))
+    return _without_restored_runs(record, session.name) if record.runs else record
+
+
+def _without_restored_runs(record: AppliedRecord, cluster: str) -> AppliedRecord:
+    """Return ``record`` without the runs from a snapshot, if its restore was interrupted before it reviewed them."""
+    restores = [run for run in history.runs(cluster) if _has_brought_snapshot(run)]
+    if not restores or _has_tag(restores[-1].completed, Tag.DROPS_OLD_RECORDS):
+        return record
+    later = {run: summary for run, summary in record.runs.items() if summary.order > restores[-1].sort_time}
+    return record.model_copy(update={"runs": later})
+
+
+def _has_brought_snapshot(run: Run) -> bool:
+    """Return whether ``run`` has replaced etcd's data by a snapshot, or continues a run that has."""
+    if not run.plan or not run.plan.has_step(Tag.DROPS_OLD_RECORDS):
+        return False
+    return not run.plan.has_step(Tag.REPLACES_DATA) or _has_tag(run.begun, Tag.REPLACES_DATA)
+
+
+def _has_tag(steps_by_host: Mapping[str, list[str]], tag: Tag) -> bool:
+    return any(step_matches(step, tag) for steps in steps_by_host.values() for step in steps)
 
 
 def read_available(session: Runner) -> AppliedRecord:
@@ -204,8 +227,8 @@ def _successor(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: s
         if not run:
             own = own.model_copy(update={"run": recorded.run, "operator": recorded.operator})
         if not (own.commit and copy.find_commit(recorded)):
-            history = {"commit": recorded.commit, "written": recorded.written, "untracked": recorded.untracked}
-            return own.model_copy(update=history)
+            origin = {"commit": recorded.commit, "written": recorded.written, "untracked": recorded.untracked}
+            return own.model_copy(update=origin)
     return own
 
 

@@ -28,6 +28,7 @@ class Tag(Enum):
     STARTS_BALANCER = auto()  # It makes its hosts load balancers of the API.
     ADDS_BALANCER = auto()
     HALTS_CONTROL_PLANE = auto()
+    REPLACES_DATA = auto()
     # Effects on other hosts.
     SETS_BACKENDS = auto()
     UPDATES_WORKER_BACKENDS = auto()
@@ -39,6 +40,7 @@ class Tag(Enum):
     MOVES_VIP = auto()
     RETURNS_VIP = auto()
     EVICTS_DNS = auto()
+    DROPS_OLD_RECORDS = auto()  # Until it is done, restored data has journals that later runs have outdated.
     # Effects on a cloud's pools.
     ENDS_UNDRAINED = auto()  # It may terminate machines that no step has drained.
     DELETES_POOL = auto()

@@ -22,7 +22,7 @@ from scaler.model.base import Value
 from scaler.model.etcd import peer_url
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.journal_facts import DataVerified
-from scaler.model.plans.step import NoUndo
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
 
@@ -287,6 +287,7 @@ class SwapData(NoUndo):
     phase = "Replace"
     words = "swap the data"
     commits = "its data is replaced"
+    tags = (Tag.REPLACES_DATA,)
     description = ("Rename the directory 'member' to 'member.before-TIME'; it is never deleted.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

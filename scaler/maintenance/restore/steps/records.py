@@ -55,7 +55,7 @@ class DeleteOldJournals(NoUndo):
     title = "Delete the snapshot's outdated journals"
     phase = "Start"
     words = "delete outdated journals"
-    tags = (Tag.ACTS_ELSEWHERE,)
+    tags = (Tag.ACTS_ELSEWHERE, Tag.DROPS_OLD_RECORDS)
     description = ("Delete the shared journals that are unfinished or outdated; each machine keeps its own.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -72,6 +72,32 @@ def test_killed_after_its_last_step_the_restore_is_not_repeated(build: Build) ->
     assert ("after" in cluster.kube.of("Namespace"), cluster.old_data("m1")) == (True, [FIRST_CLUSTER])
 
 
+@pytest.mark.parametrize("way", ["resume", "repeat", "killed twice", "given up"])
+def test_the_inventory_is_not_judged_by_the_journals_of_the_snapshot(build: Build, way: str) -> None:
+    cluster = build("m4", masters=2)
+    run("add-master", "m4")
+    argv = ["restore", "--snapshot", save(cluster)]
+    run("remove-master", "m4", "--allow-even")
+    assert kill_at("step-intent old_journals_deleted", cluster, argv)
+    assert "m4" not in run("runs", "rollback", "last", code=3)["message"]
+    if way == "killed twice":
+        assert kill_at("step-intent old_journals_deleted", cluster, argv)
+    if way == "given up":
+        run("runs", "abandon", "last")
+    run(*{"resume": ["runs", "resume"], "given up": ["restore"]}.get(way, argv))
+    assert_serves(cluster, ["m1", "m2"])
+
+
+def test_a_restore_that_has_not_replaced_the_data_excuses_no_outdated_inventory(build: Build) -> None:
+    cluster = build("m4", masters=2)
+    argv = ["restore", "--snapshot", save(cluster)]
+    outdated = (cluster.directory / "hosts.yml").read_bytes()
+    run("add-master", "m4")
+    assert kill_at("step-done data_staged", cluster, argv)
+    (cluster.directory / "hosts.yml").write_bytes(outdated)
+    assert run("runs", "rollback", "last", code=3)["message"] == naming("added m4")
+
+
 @pytest.mark.parametrize("event", ["step-intent data_swapped", "step-done masters_started"])
 def test_lost_hosts_that_return_after_a_kill_are_members_again(build: Build, event: str) -> None:
     cluster = build()
