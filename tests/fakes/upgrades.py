@@ -141,8 +141,9 @@ class UpgradingCluster(WholeCluster):
 
     def _report(self) -> None:
         """Let the Nodes and etcd's members report the versions that run."""
+        nodes = self.kube.of("Node")
         for name, own in self.software.items():
-            if own.running.get("kubelet") and (node := self.kube.of("Node").get(name)):
+            if own.running.get("kubelet") and (node := nodes.get(name)):
                 node["status"]["nodeInfo"]["kubeletVersion"] = f"v{own.running['kubelet']}"
             if own.running.get("etcd") and (member := self.etcd.at(f"https://{self.host(name).address}:2380")):
                 member.version = own.running["etcd"]
