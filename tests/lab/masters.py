@@ -25,6 +25,8 @@ ETCDCTL = [
     "--key=/etc/etcd/pki/server.key",
     "--endpoints=https://127.0.0.1:2379",
 ]
+# Copies that shadow-utils keep, and what the kubelet and the CNI remember of the smoke tests' pods.
+NOT_SCALERS = ("-", "_pods_state", "/last_reserved_ip.0")
 # What changes on the hosts that stay when a master is added.
 CHANGING = {
     "m1": ("/etc/kubernetes/kube-apiserver.env", "/var/lib/scaler/written"),
@@ -178,8 +180,7 @@ class Masters:
         }
 
     def _tree(self, host: str) -> dict[str, Any]:
-        # shadow-utils keep a copy of the account files beside them.
-        return {path: state for path, state in self.cluster.tree(host).items() if not path.endswith("-")}
+        return {path: state for path, state in self.cluster.tree(host).items() if not path.endswith(NOT_SCALERS)}
 
 
 def differences(before: Any, after: Any, where: str = "") -> list[str]:

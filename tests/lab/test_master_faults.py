@@ -260,7 +260,7 @@ def test_a_second_voting_member_that_fails_before_its_api_server_starts_is_finis
 
 
 def stale_data(cluster: Cluster) -> Callable[[], None]:
-    cluster.hosts["m2"].exec(["mkdir", "-p", "/var/lib/etcd/data/member"])
+    cluster.hosts["m2"].exec(["install", "-D", "/dev/stdin", "/var/lib/etcd/data/member/snap/db"], stdin="data")
     return lambda: _none(cluster.hosts["m2"].exec(["rm", "-r", "/var/lib/etcd/data"]))
 
 
