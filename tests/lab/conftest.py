@@ -160,14 +160,23 @@ class Cluster:
     def delete_node(self, name: str) -> None:
         """Delete the Node of an empty host with its DNS pods, which Kubernetes would collect only after a minute."""
         self.kubectl("delete", "node", name)
-        self.kubectl("-n", "kube-system", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force")
+        self._delete_system_pods(name)
+
+    def _delete_system_pods(self, node: str) -> None:
+        self.kubectl("-n", "kube-system", "delete", "pods", f"--field-selector=spec.nodeName={node}", "--force")
 
     def wait_for_dns(self) -> None:
         """Wait until no DNS pod starts or terminates, so that a test sees only its own changes."""
 
         def settled() -> bool:
             listed = self.kubectl("-n", "kube-system", "get", "pods", "--selector=k8s-app=kube-dns", "-o", "json")
-            return [is_ready(pod) for pod in json.loads(listed)["items"]] == [True, True]
+            pods = json.loads(listed)["items"]
+            if [is_ready(pod) for pod in pods] == [True, True]:
+                return True
+            # After a restart of the API server, the scheduler may choose a Node that was deleted just before.
+            for name in {pod["spec"].get("nodeName") for pod in pods} - {None, *self.nodes()}:
+                self._delete_system_pods(name)
+            return False
 
         within(30, settled, every=0.5)
 

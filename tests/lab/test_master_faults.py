@@ -498,21 +498,25 @@ def test_an_api_server_that_is_never_ready_leaves_etcd_and_the_load_balancers_al
 # With two.
 
 
-@pytest.mark.parametrize("way", ["to the new host", "from the new host"])
-def test_a_firewall_that_is_open_one_way_only_is_found_before_etcd_is_touched(masters: Masters, way: str) -> None:
+# The preflight checks read the rules for incoming traffic; only the run's test of TLS finds the others.
+@pytest.mark.parametrize(
+    ("chain", "expected"), [("INPUT", 4), ("OUTPUT", 9)], ids=["to the new host", "from the new host"]
+)
+def test_a_firewall_that_is_open_one_way_only_is_found_before_etcd_is_touched(
+    masters: Masters, chain: str, expected: int
+) -> None:
     masters.at(2)
     cluster = masters.cluster
     host = cluster.hosts["m3"]
-    chain = "INPUT" if way.startswith("to") else "OUTPUT"
     rule = [chain, "-p", "tcp", "--dport", "2380", "-j", "DROP"]
     host.exec(["iptables", "-I", *rule])
     with writing(cluster.where, f"wall-{secrets.token_hex(3)}", pace=SELDOM) as written, masters.unchanged():
         code, envelope = cluster.change("add-master", "m3")
     must_have_written(written)
     host.exec(["iptables", "-D", *rule])
-    assert code == 9, envelope
+    assert code == expected, envelope
     assert "2380" in envelope["error"]["message"], envelope["error"]
-    assert "learner_added" not in envelope["data"]["seconds"], envelope
+    assert "learner_added" not in envelope.get("data", {}).get("seconds", ()), envelope
     goes_through(cluster, "add-master", "m3")
 
 
