@@ -41,7 +41,8 @@ def test_the_control_plane_is_repaired_without_a_lost_load_balancer(fronted: Clu
                 code, envelope = cluster.change(*command)
                 assert code == 0, json.dumps(envelope["error"])
                 advice = envelope["data"]["later"]["lb1"]
-                assert f"lb1: {advice}" in envelope["data"]["plan"]["warnings"]
+                planned = [each for each in envelope["data"]["plan"]["warnings"] if each.startswith("lb1: ")]
+                assert advice == "; ".join(each.removeprefix("lb1: ") for each in planned)
     finally:
         cluster.hosts["lb1"].power_on()
         cluster.reset_host("m3")
