@@ -19,7 +19,7 @@ import pytest
 
 from tests.lab.conftest import Cluster, keep_labs, running_cluster
 from tests.lab.controllers import LEASE_SECONDS, Controller, unlock
-from tests.lab.masters import NOT_SCALERS, Masters, differences, endpoints, members
+from tests.lab.masters import Masters, differences, endpoints, members
 from tests.lab.writing import SELDOM, Written, writing
 
 if TYPE_CHECKING:
@@ -33,6 +33,8 @@ UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "1")
 JOURNALLED = {"run-started", "step-intent", "step-fact", "step-done", "run-ended"}
 # Keys and what is signed with them are created again each time; receipts and the claim name their run.
 REISSUED = (".key", ".crt", ".kubeconfig", ".pem", "/controller-manager.conf", "/scheduler.conf")
+# Copies that shadow-utils keep, and the kubelet's checkpoints, which name the pods of the last smoke tests.
+NOT_SCALERS = ("-", "_pods_state")
 # It names the network of the host's pods, and a Node that is created again gets another.
 NETWORK = "/etc/cni/net.d/10-routed.conflist"
 # As kubelet names its certificates: by when it got them.
