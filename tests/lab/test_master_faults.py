@@ -516,7 +516,8 @@ def test_a_firewall_that_is_open_one_way_only_is_found_before_etcd_is_touched(
     host.exec(["iptables", "-D", *rule])
     assert code == expected, envelope
     assert "2380" in envelope["error"]["message"], envelope["error"]
-    assert "learner_added" not in envelope.get("data", {}).get("seconds", ()), envelope
+    is_refused_before_the_run = code == 4
+    assert is_refused_before_the_run or "learner_added" not in envelope["data"]["seconds"], envelope
     goes_through(cluster, "add-master", "m3")
 
 
