@@ -310,7 +310,8 @@ def test_a_load_balancer_is_verified_where_a_controller_assigns_addresses(worker
 
 def test_both_workers_and_a_master_are_verified_at_once(workers: Workers) -> None:
     report = workers.verify()
-    assert report.envelope["data"]["passed"] == ["n1", "n2"], report.envelope["error"]
+    assert report.code == 0, report.envelope["error"]
+    assert report.envelope["data"]["passed"] == ["n1", "n2"]
     assert {tuple(node["peers"]) for node in report.envelope["data"]["nodes"]} == {("m1",)}
 
 
