@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import json
 import os
 import socket
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
 MAX_SECONDS = 120
 # Replaces what is read without its Vault password. It is valid as a password, a user, a host and a proxy.
 PLACEHOLDER = "encrypted"
+# A server that hangs while it loads must not keep scaler from ending.
+_EXIT_SECONDS = 10
 _PROMPTS = ("Vault password", *["That password does not decrypt everything. Vault password"] * 2)
 _CONFIGURATIONS = ("ansible.cfg", "~/.ansible.cfg", "/etc/ansible/ansible.cfg")
 
@@ -102,6 +105,13 @@ class Readers:
                 self._server.control.close()
                 self._server.process.wait()
             self._server = None
+
+    def stop_at_exit(self) -> None:
+        """End the server before scaler, since systemd kills and reports what a job leaves behind."""
+        if self._server:
+            self._server.control.close()
+            with suppress(subprocess.TimeoutExpired):
+                self._server.process.wait(_EXIT_SECONDS)
 
     def forget(self) -> None:
         """Begin without a typed password and a directory."""
@@ -188,3 +198,4 @@ def _start_server(directory: Path, settings: object) -> _Server:
 
 
 READERS = Readers()
+atexit.register(READERS.stop_at_exit)
