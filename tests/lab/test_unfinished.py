@@ -48,7 +48,8 @@ def test_jobs_go_on_beside_a_host_that_stays_off_and_its_run_is_given_up(cluster
             lambda: bool(scaler("repair", "--after", "1s", "--plan")["data"]["plan"]["steps"]), "n1 is due", timeout=30
         )
         record = scaler("job", "run", "repair")
-        assert (record["exit_code"], record["data"]["rebooted"], is_ready(cluster, "n1")) == (0, ["n1"], True), record
+        # The unfinished run still holds n2, which needs an operator.
+        assert (record["exit_code"], record["data"]["rebooted"], is_ready(cluster, "n1")) == (2, ["n1"], True), record
 
         hint = cluster.change("runs", "rollback", failed["data"]["run"])[1]["error"]["hint"]
         assert cluster.scaler(*shlex.split(hint.rpartition("scaler ")[2]), "--yes").status == 0, hint
