@@ -77,6 +77,11 @@ class _Server(NamedTuple):
     control: socket.socket
     settings: object
 
+    def end(self, seconds: float | None = None) -> None:
+        """Let the process end, and wait for it; raises TimeoutExpired after ``seconds``."""
+        self.control.close()
+        self.process.wait(seconds)
+
 
 class Readers:
     """The server of this process; threads may share it. It ends when scaler does."""
@@ -102,16 +107,15 @@ class Readers:
         """End the server; forks that still read are not affected."""
         with self._lock:
             if self._server:
-                self._server.control.close()
-                self._server.process.wait()
+                self._server.end()
             self._server = None
 
     def stop_at_exit(self) -> None:
         """End the server before scaler, since systemd kills and reports what a job leaves behind."""
+        # Without the lock, which another thread may hold while it asks for a password.
         if self._server:
-            self._server.control.close()
             with suppress(subprocess.TimeoutExpired):
-                self._server.process.wait(_EXIT_SECONDS)
+                self._server.end(_EXIT_SECONDS)
 
     def forget(self) -> None:
         """Begin without a typed password and a directory."""
