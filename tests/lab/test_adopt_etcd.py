@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.lab
 
 ADD = ("add-master", "n2", "--plan")
+ADD_MEMBER = ("add-etcd", "e2", "--allow-even", "--yes")
 
 
 @pytest.fixture(scope="module")
@@ -47,16 +48,24 @@ def test_a_controller_manager_that_would_run_with_other_flags_is_refused(cluster
         assert "does not run as its files say: --cluster-signing-duration" in failure(cluster, 4, *ADD)
 
 
-def test_a_member_that_cannot_be_reached_is_rolled_back(cluster: Foreign) -> None:
-    before, rule = cluster.files(), "INPUT -p tcp --dport 2380 -j REJECT"
+def test_a_member_whose_firewall_closes_the_peer_port_is_refused(cluster: Foreign) -> None:
+    rule = "INPUT -p tcp --dport 2380 -j REJECT"
     with planted(cluster, "e2", f"iptables -A {rule}", f"iptables -D {rule}"):
-        assert "e1 does not reach etcd's ports of e2" in failure(cluster, 9, "add-etcd", "e2", "--allow-even", "--yes")
+        assert "drops connections of the cluster to port 2380" in failure(cluster, 4, *ADD_MEMBER)
+
+
+def test_a_member_that_cannot_be_reached_is_rolled_back(cluster: Foreign) -> None:
+    before = cluster.files()
+    # Preflight would find a rule on the new host.
+    rule = f"OUTPUT -d {cluster.hosts['e2'].address} -p tcp --dport 2380 -j REJECT"
+    with planted(cluster, "e1", f"iptables -A {rule}", f"iptables -D {rule}"):
+        assert "e1 does not reach etcd's ports of e2" in failure(cluster, 9, *ADD_MEMBER)
     assert cluster.files() == before
 
 
 def test_a_member_joins_and_leaves(cluster: Foreign) -> None:
     before = cluster.files()
-    assert "is not restarted" in cluster.does("add-etcd", "e2", "--allow-even", "--yes", code=2)["later"]["m1"]
+    assert "is not restarted" in cluster.does(*ADD_MEMBER, code=2)["later"]["m1"]
     lines = changed(before["m1"], cluster.files()["m1"])
     assert {(path, line.partition("=")[0]) for path in lines for line in lines[path]} == {
         ("/opt/kubernetes/cfg/kube-apiserver.conf", "--etcd-servers")
