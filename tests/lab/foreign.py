@@ -77,7 +77,7 @@ class Foreign(NamedTuple):
     def does(self, *argv: str, code: int = 0) -> Any:
         """Run a command on prod that must end with ``code``; return its data."""
         status, result = self.json(*argv, "--cluster", "prod")
-        assert status == code, (result["error"], (result["data"] or {}).get("problems"))
+        assert status == code, (status, result.get("error"), (result["data"] or {}).get("problems"))
         return result["data"]
 
     def kubectl(self, *argv: str) -> str:

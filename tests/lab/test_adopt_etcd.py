@@ -75,7 +75,8 @@ def test_a_member_joins_and_leaves(cluster: Foreign) -> None:
     variables.write_text(text.replace("masters_from_reference: true", ""))
     assert "scaler's own files would replace" in failure(cluster, 4, "remove-etcd", "e2", "--plan")
     variables.write_text(text)
-    cluster.does("remove-etcd", "e2", "--yes", code=2)
+    # The API server still runs with e1 alone, so no restart is left to do.
+    cluster.does("remove-etcd", "e2", "--yes")
     assert {name: changed(before[name], files) for name, files in cluster.files().items()} == {n: {} for n in before}
 
 
