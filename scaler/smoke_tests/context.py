@@ -101,6 +101,7 @@ def _stages(pod: dict[str, Any]) -> list[str]:
 
 START_SECONDS = 60.0
 _RUN_SECONDS = 120.0
+_TIMED_OUT = "the verification timed out: raise timeout_factor, or --timeout of scaler verify"
 
 
 class NodeTestContext:
@@ -121,7 +122,7 @@ class NodeTestContext:
         self._snapshot = snapshot
         self._deadline = deadline
         # The timeout of the last wait as text for messages; empty unless that wait timed out.
-        self.reached_limit = ""
+        self._reached_limit = ""
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return this node's pod for ``part``, as last read from the API; ``part`` may also be a pod's full name."""
@@ -148,14 +149,14 @@ class NodeTestContext:
         """Wait up to ``seconds`` for ``condition`` to return True; return False on a timeout."""
         limit = Exact(min(scaled(seconds), self._seconds_left()))
         in_time = self._snapshot.until(condition, limit)
-        self.reached_limit = "" if in_time else limit_text(limit)
+        self._reached_limit = "" if in_time else limit_text(limit)
         return in_time
 
     def run(self, part: str, script: str, container: str = "") -> str:
         """Run a shell script in this node's pod for ``part``; return the script's output."""
         left = self._seconds_left()
         if not left:
-            raise ScalerError("the verification timed out: raise timeout_factor, or --timeout of scaler verify")
+            raise ScalerError(_TIMED_OUT)
         kube = self.kube.within(Exact(max(1.0, min(scaled(_RUN_SECONDS), left))))
         return kube.execute(self.namespace, self._pod_name(part), ["sh", "-c", script], container=container)
 
@@ -167,6 +168,15 @@ class NodeTestContext:
             return "the pod was deleted and still exists"
         self.stages["deleted"] = round(self.clock.monotonic() - began, 2)
         return ""
+
+    def explain(self, failure: str) -> str:
+        """Return the reason of a failed check in one line, with the timeouts that ended the check."""
+        parts = [" ".join(failure.split())]
+        if self._reached_limit:
+            parts.append(f"waited {self._reached_limit}")
+        if not self._seconds_left() and _TIMED_OUT not in failure:
+            parts.append(_TIMED_OUT)
+        return "; ".join(parts)
 
     def _seconds_left(self) -> float:
         return max(0.0, self._deadline - self.clock.monotonic())

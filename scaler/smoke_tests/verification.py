@@ -363,7 +363,7 @@ class Verification:
         # The MTU checks run first: after other traffic, the kernel knows the path MTU, which would hide a mismatch.
         for first in (True, False):
             with Threads(_AT_ONCE) as pool:
-                shell_checks = [pool.submit(self._run_side, context, side, first=first) for side in SIDES]
+                shell_checks = [pool.submit(self._run_side, copy(context), side, first=first) for side in SIDES]
                 by_api = [
                     each for each in self._admitted_checks if isinstance(each, ApiCheck) and not each.last and not first
                 ]
@@ -415,7 +415,7 @@ class Verification:
                 return _all_not_run(lines, e.message)
             why = f"the checks do not run on {peer}: {e.message}" if peer else e.message
             results = checks.results(lines, "", context.target)
-            failure = {"reason": " ".join(why.split()), "lost_api": isinstance(e, SilentServerError)}
+            failure = {"reason": context.explain(why), "lost_api": isinstance(e, SilentServerError)}
             return [result.model_copy(update=failure) if result.outcome == "failed" else result for result in results]
 
     def _run_script(self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str) -> list[Result]:
@@ -474,9 +474,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
     if isinstance(result, Absent):
         return Result(check=check.name, group=check.group, outcome="not there", reason=result.reason, seconds=seconds)
     outcome = "failed" if result else "passed"
-    reason = " ".join(result.split())
-    if reason and context.reached_limit:
-        reason += f"; waited {context.reached_limit}"
+    reason = context.explain(result) if result else ""
     return Result(
         check=check.name, group=check.group, outcome=outcome, reason=reason, seconds=seconds, lost_api=lost_api
     )

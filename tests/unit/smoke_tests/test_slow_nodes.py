@@ -6,7 +6,7 @@ import pytest
 
 from scaler.clients.timeouts import Exact, set_factor
 from scaler.model.verify_pods import VerifyPods
-from scaler.smoke_tests.checks import ApiCheck, ClusterFeatures
+from scaler.smoke_tests.checks import ApiCheck, CheckContext, ClusterFeatures
 from scaler.smoke_tests.manifests import JsonObject, PodPlace, container, server_probes
 from scaler.smoke_tests.namespace import ScratchNamespace
 from scaler.smoke_tests.parts import SIGTERM_EXIT_CODE, terminated_by_kubelet
@@ -14,7 +14,12 @@ from scaler.smoke_tests.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 
-WAITS = ApiCheck("waits", "pod", lambda context: "" if context.until(lambda: False, 40) else "nothing happened")
+
+def waits(context: CheckContext) -> str:
+    return "" if context.until(lambda: False, 40) else "nothing happened"
+
+
+WAITS = ApiCheck("waits", "pod", waits)
 
 
 @pytest.mark.parametrize(
@@ -32,6 +37,26 @@ def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: 
     (result,) = verification.verify(["n1"], [], lambda _: None)
     assert f"{limit} s (timeout_factor=10)" in result.failed[0].reason
     assert clock.monotonic() == pytest.approx(limit, abs=2)
+
+
+def runs_after_waiting(context: CheckContext) -> str:
+    waits(context)
+    return context.run("main", "true")
+
+
+@pytest.mark.parametrize(
+    ("inspect", "seconds", "mentions"), [(waits, 180, 0), (waits, 30, 1), (runs_after_waiting, 30, 1)]
+)
+def test_a_check_that_is_cut_short_names_the_timeout_of_the_verification(inspect, seconds, mentions) -> None:
+    clock = FakeClock()
+    kube = FakeKube(clock)
+    kube.add_node("n1")
+    where = ScratchNamespace(kube, clock, "r", VerifyPods())
+    check = ApiCheck("waits", "pod", inspect)
+    verification = Verification(where, ClusterFeatures(), [check], image="busybox", seconds=seconds)
+    verification.begin("")
+    (result,) = verification.verify(["n1"], [], lambda _: None)
+    assert result.failed[0].reason.count("the verification timed out: raise timeout_factor") == mentions
 
 
 def processes_per_second(factor: int, seconds: float) -> float:
