@@ -468,8 +468,7 @@ def _read_hosts(
     # A refresh does without the hosts of its inventory that are down.
     listed = {host.address: name for name, host in choices.existing.control_plane.items()} if choices.existing else {}
     masters = list(dict.fromkeys([main, *api.masters]))
-    members = [kubeconfigs.endpoint_of(url)[0] for url in _etcd_servers(master)]
-    members = [main if is_loopback(each) else hosts.resolve_address(each) for each in members]
+    members = _etcd_servers(master)
     nodes = {node.internal_ip: node.name for node in api.nodes if node.internal_ip}
     workers = [address for address in nodes if address not in masters]
     every = list(dict.fromkeys([*masters, *members, *workers]))
@@ -494,6 +493,9 @@ def _read_hosts(
     for address in (*masters, *members):
         if address not in by_address and address not in listed:
             raise PreflightError(away[names[address]], hint="every master and etcd member must be readable")
+    # An API server may use only some of the members, such as the one on its own host.
+    used = {member for address in masters if address in by_address for member in _etcd_servers(by_address[address])}
+    members += [address for address in masters if address in used]
     for address, reading in by_address.items():
         hosts.must_be_the_node(login, reading, api.node_at(address))
     # A master that is no Node has only the name that it gives itself.
@@ -510,10 +512,12 @@ def _read_hosts(
     return snapshot, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}, login
 
 
-def _etcd_servers(master: HostReading) -> tuple[str, ...]:
+def _etcd_servers(master: HostReading) -> list[str]:
+    """Return the addresses of the hosts in the ``--etcd-servers`` of the running API server."""
     server = master.running(APISERVER)
     setting = server.flag("etcd-servers") if server else None
-    return setting.items if setting else ()
+    servers = [kubeconfigs.endpoint_of(url)[0] for url in setting.items] if setting else []
+    return [master.address if is_loopback(each) else hosts.resolve_address(each) for each in servers]
 
 
 def _working_endpoint(kube: Kube, cluster: Cluster | None, away: Collection[str]) -> str:

@@ -173,6 +173,22 @@ class TestOneCommand:
         assert status("--cert=/etc/etcd-pki/member.crt", "--key=/etc/etcd-pki/member.key") == 0
         assert status("--cert=/root/crt", "--key=/root/key") != 0
 
+    def test_adopt_finds_the_members_that_the_first_api_server_does_not_use(self, foreign: Foreign) -> None:
+        cluster, unit = moving(foreign), "/etc/systemd/system/kube-apiserver.service"
+        own = f"https://{foreign.hosts['m1'].address}:2379"
+
+        def restart_after(change: str) -> None:
+            foreign.shell("m1", f"{change}; systemctl daemon-reload; systemctl restart kube-apiserver")
+            first = cluster.kube.at(cluster.server("m1")).within(2)
+            wait_until(lambda: not first.why_not_ready(), "the API server of m1 is ready", timeout=120)
+
+        restart_after(f"sed -i.old -E 's|--etcd-servers=[^ ]+|--etcd-servers={own}|' {unit}")
+        try:
+            assert cluster.does("status")["masters"][0]["etcd_servers"] == [own]
+            assert cluster.does("adopt", "--refresh")["differences"] == []
+        finally:
+            restart_after(f"mv {unit}.old {unit}")
+
     def test_the_cluster_works_without_the_first_master(self, foreign: Foreign) -> None:
         cluster = moving(foreign)
         foreign.move_registry("n1")
