@@ -184,7 +184,7 @@ class TestOneCommand:
 
         restart_after(f"sed -i.old -E 's|--etcd-servers=[^ ]+|--etcd-servers={own}|' {unit}")
         try:
-            assert cluster.does("status")["masters"][0]["etcd_servers"] == [own]
+            assert cluster.does("status", code=4)["masters"][0]["etcd_servers"] == [own]
             assert cluster.does("adopt", "--refresh")["differences"] == []
         finally:
             restart_after(f"mv {unit}.old {unit}")
