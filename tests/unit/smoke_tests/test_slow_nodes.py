@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import re
+lazy from collections.abc import Callable
 
 import pytest
 
@@ -47,7 +48,9 @@ def runs_after_waiting(context: CheckContext) -> str:
 @pytest.mark.parametrize(
     ("inspect", "seconds", "mentions"), [(waits, 180, 0), (waits, 30, 1), (runs_after_waiting, 30, 1)]
 )
-def test_a_check_that_is_cut_short_names_the_timeout_of_the_verification(inspect, seconds, mentions) -> None:
+def test_a_check_that_is_cut_short_names_the_timeout_of_the_verification(
+    inspect: Callable[[CheckContext], str], seconds: float, mentions: int
+) -> None:
     clock = FakeClock()
     kube = FakeKube(clock)
     kube.add_node("n1")
