@@ -88,7 +88,9 @@ def test_a_worker_whose_pod_cidr_another_node_had_for_a_moment_reaches_its_pods(
 def test_new_and_promoted_masters_get_their_nodes_although_all_data_is_damaged(cluster: Cluster) -> None:
     cluster.have_workers("n2", "n3")
     snapshot = save_snapshot(cluster)
-    cluster.does("add-master", "m2", "n3")
+    code, result = cluster.change("add-master", "m2", "n3")
+    # Without a load balancer, the restart of the first API server is left to the operator.
+    assert (code, result["data"]["failed"], [*result["data"]["later"]]) == (2, {}, ["m1"]), result["error"]
     on_hosts = pod_cidrs(cluster)
     damage = "systemctl stop etcd; dd if=/dev/zero of=/var/lib/etcd/data/member/snap/db bs=4096 count=4 conv=notrunc"
     for name in ("m1", "m2", "n3"):
