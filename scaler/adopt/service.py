@@ -494,7 +494,8 @@ def _read_hosts(
         if address not in by_address and address not in listed:
             raise PreflightError(away[names[address]], hint="every master and etcd member must be readable")
     # An API server may use only some of the members, such as the one on its own host.
-    used = {member for address in masters if address in by_address for member in _etcd_servers(by_address[address])}
+    other_masters = [by_address[address] for address in masters[1:] if address in by_address]
+    used = {member for other in other_masters for member in _etcd_servers(other)}
     members += [address for address in masters if address in used]
     for address, reading in by_address.items():
         hosts.must_be_the_node(login, reading, api.node_at(address))
