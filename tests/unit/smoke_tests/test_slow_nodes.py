@@ -23,18 +23,24 @@ def waits(context: CheckContext) -> str:
 WAITS = ApiCheck("waits", "pod", waits)
 
 
+def begun(clock: FakeClock, check: ApiCheck, seconds: float) -> tuple[FakeKube, Verification]:
+    """Return a cluster with the node n1, and a verification of ``check`` that has begun there."""
+    kube = FakeKube(clock)
+    kube.add_node("n1")
+    where = ScratchNamespace(kube, clock, "r", VerifyPods())
+    verification = Verification(where, ClusterFeatures(), [check], image="busybox", seconds=seconds)
+    verification.begin("")
+    return kube, verification
+
+
 @pytest.mark.parametrize(
     ("starts", "seconds", "limit"), [(False, 180, 600), (False, Exact(90), 90), (True, 180, 400), (True, Exact(90), 90)]
 )
 def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: float, limit: int) -> None:
     set_factor(10)
     clock = FakeClock()
-    kube = FakeKube(clock)
-    kube.add_node("n1")
+    kube, verification = begun(clock, WAITS, seconds)
     kube.pod_starts = lambda _: starts
-    where = ScratchNamespace(kube, clock, "r", VerifyPods())
-    verification = Verification(where, ClusterFeatures(), [WAITS], image="busybox", seconds=seconds)
-    verification.begin("")
     (result,) = verification.verify(["n1"], [], lambda _: None)
     assert f"{limit} s (timeout_factor=10)" in result.failed[0].reason
     assert clock.monotonic() == pytest.approx(limit, abs=2)
@@ -51,13 +57,7 @@ def runs_after_waiting(context: CheckContext) -> str:
 def test_a_check_that_is_cut_short_names_the_timeout_of_the_verification(
     inspect: Callable[[CheckContext], str], seconds: float, mentions: int
 ) -> None:
-    clock = FakeClock()
-    kube = FakeKube(clock)
-    kube.add_node("n1")
-    where = ScratchNamespace(kube, clock, "r", VerifyPods())
-    check = ApiCheck("waits", "pod", inspect)
-    verification = Verification(where, ClusterFeatures(), [check], image="busybox", seconds=seconds)
-    verification.begin("")
+    _, verification = begun(FakeClock(), ApiCheck("waits", "pod", inspect), seconds)
     (result,) = verification.verify(["n1"], [], lambda _: None)
     assert result.failed[0].reason.count("the verification timed out: raise timeout_factor") == mentions
 
@@ -65,13 +65,8 @@ def test_a_check_that_is_cut_short_names_the_timeout_of_the_verification(
 def processes_per_second(factor: int, seconds: float) -> float:
     """Return how many processes the exec probes and the polling loops of the test pods start on one node."""
     set_factor(factor)
-    clock = FakeClock()
-    kube = FakeKube(clock)
-    kube.add_node("n1")
     probes = ApiCheck("probes", "pod", lambda _: "", needs=("ready", "probed"))
-    where = ScratchNamespace(kube, clock, "r", VerifyPods())
-    verification = Verification(where, ClusterFeatures(), [probes], image="busybox", seconds=seconds)
-    verification.begin("")
+    kube, verification = begun(FakeClock(), probes, seconds)
     pods: list[JsonObject] = []
     verification.verify(["n1"], [], lambda _: pods.extend(kube.of("Pod").values()))
     periods: list[float] = []
