@@ -399,7 +399,7 @@ class Verification:
             except ScalerError as e:
                 failures.append(f"{name}: {e.message}")
                 self.unusable[name] = f"kubectl exec fails: {e.message}"
-        why = f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}"
+        why = context.explain(f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}")
         if not self._quick:
             raise ScalerError(why)
         return _all_not_run(lines, why)

@@ -172,6 +172,20 @@ def test_a_failed_exec_is_reported_with_its_error() -> None:
     assert set(reasons.values()) == {"error: unable to upgrade connection: Forbidden"}
 
 
+def test_the_timeout_is_named_if_it_ends_exec_on_every_peer() -> None:
+    rig = Rig("n1", "m1")
+
+    def slow(node: str, script: str) -> str:
+        if node == "m1":
+            rig.clock.sleep(180)
+            raise KubeError("no answer")
+        return all_well(node, script)
+
+    rig.kube.pod_answers = slow
+    with pytest.raises(ScalerError, match="m1: no answer; the verification timed out"):
+        rig.verify(["n1"], ["m1"])
+
+
 def test_a_pod_that_is_not_deleted_fails_pod_life() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_ends = lambda name: name != "main-0"
