@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.adopt import commands, control_plane, hosts
+from scaler.adopt.cluster_hosts import SAMPLE
 from scaler.adopt.model import ClusterReading
-from scaler.adopt.service import SAMPLE
 from scaler.errors import UNREACHABLE_HINT, UnreachableError
 from scaler.install.reference import stored
 from scaler.model.findings import Finding

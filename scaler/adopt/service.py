@@ -24,6 +24,7 @@ from scaler.adopt import (
     workers,
 )
 from scaler.adopt.balancer_hosts import NamedBalancer
+from scaler.adopt.cluster_hosts import ClusterHosts
 from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
 from scaler.clients.kube import Kube, SilentServerError
@@ -65,8 +66,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
 
 APISERVER = "kube-apiserver"
-# At most this many workers are read; all others are in the inventory too.
-SAMPLE = 20
 
 
 class NoApiServerError(PreflightError):
@@ -233,7 +232,16 @@ def read_cluster(
         api = read_api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
-        snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices)
+        snapshot, groups, login = ClusterHosts(
+            ssh,
+            login,
+            api,
+            master,
+            known_hosts=known_hosts,
+            accept=accept,
+            progress=progress,
+            existing=choices.existing,
+        ).read(choices.reference)
         _use_server_name(directory / "admin.kubeconfig", snapshot)
         found = variables.discover(name, snapshot, _working_endpoint(kube, choices.existing, snapshot.away))
         found += tuple(installer.variables(snapshot, choices.installer_inventory))
@@ -448,77 +456,6 @@ def _server(master: HostReading) -> str:
     bound = flag.value if server and (flag := server.flag("bind-address")) else ""
     everywhere = not bound or ip_address(bound).is_unspecified or is_loopback(bound)
     return join_host_port(master.address if everywhere else bound, variables.api_server_port(master))
-
-
-def _read_hosts(
-    ssh: ParamikoSsh,
-    login: Login,
-    api: ApiReading,
-    master: HostReading,
-    known_hosts: Path,
-    accept: Accept,
-    progress: Callable[[str], None],
-    choices: Choices,
-) -> tuple[ClusterReading, dict[str, dict[str, str]], Login]:
-    """Read every master and member of etcd, and a sample of the workers.
-
-    Returns them, the inventory's groups, and the login with the addresses at which SSH answered.
-    """
-    main, reference = master.address, choices.reference
-    # A refresh does without the hosts of its inventory that are down.
-    listed = {host.address: name for name, host in choices.existing.control_plane.items()} if choices.existing else {}
-    masters = list(dict.fromkeys([main, *api.masters]))
-    members = _etcd_servers(master)
-    nodes = {node.internal_ip: node.name for node in api.nodes if node.internal_ip}
-    workers = [address for address in nodes if address not in masters]
-    every = list(dict.fromkeys([*masters, *members, *workers]))
-    names = {address: nodes.get(address) or listed.get(address, address) for address in every}
-    others = {names[address]: address for address in every if address != master.address}
-    tried = {
-        name: hosts.candidates(login, name, address, api.node_at(address), main) for name, address in others.items()
-    }
-    answered, errors = hosts.trust(login, tried, known_hosts, accept)
-    login = login.with_targets({others[name]: target for name, target in answered.items()})
-    needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors and a not in listed]
-    for address in needed:
-        raise hosts.unreachable_error(names[address], errors[names[address]])
-    sample = sorted((a for a in workers if names[a] not in errors), key=lambda a: names[a] != reference)[:SAMPLE]
-    wanted = [address for address in dict.fromkeys([*masters, *members, *sample]) if address != master.address]
-    wanted = [address for address in wanted if names[address] not in errors]
-    progress(f"reading {', '.join(names[address] for address in wanted)}" if wanted else "there are no other hosts")
-    readings, away = hosts.read_each(
-        ssh, [login.host(names[address], address) for address in wanted], names[next(iter((*sample, *wanted)), main)]
-    )
-    by_address = {reading.address: reading for reading in readings.values()} | {master.address: master}
-    for address in (*masters, *members):
-        if address not in by_address and address not in listed:
-            raise PreflightError(away[names[address]], hint="every master and etcd member must be readable")
-    # An API server may use only some of the members, such as the one on its own host.
-    other_masters = [by_address[address] for address in masters[1:] if address in by_address]
-    used = {member for other in other_masters for member in _etcd_servers(other)}
-    members += [address for address in masters if address in used]
-    for address, reading in by_address.items():
-        hosts.must_be_the_node(login, reading, api.node_at(address))
-    # A master that is no Node has only the name that it gives itself.
-    names |= {a: r.facts.hostname for a, r in by_address.items() if a not in nodes}
-    named = {a: r.model_copy(update={"name": names.get(a, r.name)}) for a, r in by_address.items()}
-    snapshot = ClusterReading(
-        api=api,
-        masters=tuple(named[address] for address in masters if address in named),
-        etcd=tuple(named[address] for address in dict.fromkeys(members) if address in named),
-        workers=tuple(named[address] for address in sample if address in named),
-        away={name: error.message for name, error in errors.items()} | away,
-    )
-    groups = {"masters": masters, "etcd": list(dict.fromkeys(members)), "workers": workers}
-    return snapshot, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}, login
-
-
-def _etcd_servers(master: HostReading) -> list[str]:
-    """Return the addresses of the hosts in the ``--etcd-servers`` of the running API server."""
-    server = master.running(APISERVER)
-    setting = server.flag("etcd-servers") if server else None
-    servers = [kubeconfigs.endpoint_of(url)[0] for url in setting.items] if setting else []
-    return [master.address if is_loopback(each) else hosts.resolve_address(each) for each in servers]
 
 
 def _working_endpoint(kube: Kube, cluster: Cluster | None, away: Collection[str]) -> str:

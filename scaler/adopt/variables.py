@@ -264,31 +264,36 @@ def _binaries(snapshot: ClusterReading) -> Iterator[Variable]:
 
 
 def etcd_client(snapshot: ClusterReading) -> Iterator[Variable]:
-    """Yield how scaler queries a member of etcd on its own host: with the files that the member itself uses."""
-    for host in snapshot.etcd:
-        member = host.running("etcd")
-        if member is None:
-            continue
-        flags = {name: setting.value for name in _ETCD_FILES if (setting := member.value(name, _ETCD_FILES[name]))}
-        value: dict[str, JsonValue]
-        urls = _etcd_client_urls(host)
-        if has_plain_etcd(host):
-            value = {"plain_http": True}
-            urls = tuple(url.replace("http:", "https:") for url in urls)
-        elif len(flags) == len(_ETCD_FILES):
-            value = {"ca": flags["trusted-ca-file"], "certificate": flags["cert-file"], "key": flags["key-file"]}
-        else:
-            return
-        value["loopback"] = any(url.startswith(_LOOPBACK) for url in urls)
-        quota = member.value("quota-backend-bytes", "quota-backend-bytes")
-        if quota and quota.value.isdigit():
-            value["quota_bytes"] = int(quota.value)
-        if etcdctl := host.facts.binaries.get("etcdctl"):
-            value["bin_dir"] = _directory(etcdctl.path)
-        elif "etcd" in host.facts.pods:
-            value |= {"bin_dir": "/usr/local/bin", "in_pod": True}
+    """Yield ``etcd_client``, from the first member that runs."""
+    host = next((each for each in snapshot.etcd if each.running("etcd")), None)
+    if host and (value := etcd_client_of(host)):
         yield Variable(name="etcd_client", value=value, source=f"the running etcd on {host.name}")
-        return
+
+
+def etcd_client_of(host: HostReading) -> dict[str, JsonValue]:
+    """Return how scaler queries the member on ``host``: with the files that it uses itself; empty if unknown."""
+    member = host.running("etcd")
+    if member is None:
+        return {}
+    flags = {name: setting.value for name in _ETCD_FILES if (setting := member.value(name, _ETCD_FILES[name]))}
+    value: dict[str, JsonValue]
+    urls = _etcd_client_urls(host)
+    if has_plain_etcd(host):
+        value = {"plain_http": True}
+        urls = tuple(url.replace("http:", "https:") for url in urls)
+    elif len(flags) == len(_ETCD_FILES):
+        value = {"ca": flags["trusted-ca-file"], "certificate": flags["cert-file"], "key": flags["key-file"]}
+    else:
+        return {}
+    value["loopback"] = any(url.startswith(_LOOPBACK) for url in urls)
+    quota = member.value("quota-backend-bytes", "quota-backend-bytes")
+    if quota and quota.value.isdigit():
+        value["quota_bytes"] = int(quota.value)
+    if etcdctl := host.facts.binaries.get("etcdctl"):
+        value["bin_dir"] = _directory(etcdctl.path)
+    elif "etcd" in host.facts.pods:
+        value |= {"bin_dir": "/usr/local/bin", "in_pod": True}
+    return value
 
 
 def has_plain_etcd(host: HostReading) -> bool:

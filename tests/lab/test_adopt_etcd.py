@@ -70,6 +70,7 @@ def test_a_member_joins_and_leaves(cluster: Foreign) -> None:
     assert {(path, line.partition("=")[0]) for path in lines for line in lines[path]} == {
         ("/opt/kubernetes/cfg/kube-apiserver.conf", "--etcd-servers")
     }
+    assert cluster.does("adopt", "--refresh")["differences"] == []
     variables = cluster.home / "prod/group_vars/all.yml"
     text = variables.read_text()
     variables.write_text(text.replace("masters_from_reference: true", ""))
