@@ -119,11 +119,12 @@ def test_a_model_without_the_block_of_sctp_is_used_with_a_warning(cluster: Forei
     assert "scaler adopt --refresh --reference n1" in warning
 
 
-def test_a_model_without_a_service_that_the_kubelet_requires_is_used_with_a_warning(cluster: Foreign) -> None:
+def test_a_model_without_a_service_that_the_kubelet_requires_is_refused(cluster: Foreign) -> None:
     unit, text = "/etc/systemd/system/site.service", "[Service]\nExecStart=true\n[Install]\nRequiredBy=kubelet.service"
     with planted(cluster, "n1", f"echo '{text}' > {unit}; systemctl enable site", f"systemctl disable site; rm {unit}"):
-        warnings = cluster.does("add-node", "n3", "--plan")["plan"]["warnings"]
-    assert [each for each in warnings if unit in each and "scaler adopt --refresh --reference n1" in each]
+        refusal = failure(cluster, 4, "add-node", "n3", "--plan")
+    assert f"{unit}: is not in the model" in refusal
+    assert "scaler adopt --refresh --reference n1" in refusal
 
 
 def test_a_failed_join_shows_one_line_of_the_log_and_is_rolled_back_everywhere(

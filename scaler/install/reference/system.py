@@ -76,8 +76,10 @@ def warnings(
         if paths := tuple(path for path in others if actual.files.get(path) != wanted.files[path]):
             hosts_by_paths.setdefault(paths, []).append(name)
     for paths, names in hosts_by_paths.items():
-        yield Finding.note("files-not-copied", _describe_not_copied(reference, names, paths))
-        if update and (optional := list(filter(OPTIONAL.match, paths))):
+        optional = list(filter(OPTIONAL.match, paths)) if update else []
+        if not_copied := [path for path in paths if path not in optional]:
+            yield Finding.note("files-not-copied", _describe_not_copied(reference, names, not_copied))
+        if optional:
             message = f"the worker model lacks these files of {reference.name}: {_listed(optional)}"
             yield Finding.action("model-incomplete", message, fix=f"to update the worker model: {update}")
 

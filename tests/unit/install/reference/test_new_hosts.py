@@ -149,19 +149,23 @@ def test_a_host_that_differs_only_in_what_each_host_has_of_its_own_gets_no_warni
         "etc/kubernetes/pki/ca-k8s-apiserver-key.pem",
         "opt/kube/bin/calicoctl",
         "root/.kube/config",
-        "etc/modprobe.d/sctp.conf",
     ],
 )
 def test_the_plan_names_the_host_name_and_each_file_that_stays_different(tmp_path: Path, path: str) -> None:
     write(tmp_path / "n1", {"etc/hostname": "n1", "etc/security/limits.conf": "a", path: "b"})
     write(tmp_path / "new", {"etc/hostname": "localhost", "etc/security/limits.conf": "a"})
-    name, not_copied, *actions = compared(tmp_path, "/opt/kube/bin/kubelet")
+    name, not_copied = compared(tmp_path, "/opt/kube/bin/kubelet")
     assert name == naming("new", "localhost", "hostnamectl set-hostname new")
     files = not_copied.message
     assert files.partition(";")[0].endswith(f"missing or differ on new: /{path}")
     assert (name.kind, not_copied.kind) == ("note", "note")
-    assert actions == ([naming(path, "scaler adopt --refresh")] if "modprobe" in path else [])
     assert ("CA's private key" in files) is path.endswith("-key.pem")
+
+
+def test_a_file_that_belongs_in_the_model_is_named_only_with_its_refresh(tmp_path: Path) -> None:
+    write(tmp_path / "n1/etc", {"hostname": "n1", "modprobe.d/sctp.conf": "b"})
+    write(tmp_path / "new/etc", {"hostname": "new"})
+    assert compared(tmp_path) == [naming("/etc/modprobe.d/sctp.conf", "scaler adopt --refresh")]
 
 
 def test_only_a_load_balancer_of_the_operator_is_named_as_not_copied(tmp_path: Path) -> None:
