@@ -86,7 +86,7 @@ def test_a_worker_and_a_master_join_and_leave(tmp_path: Path) -> None:
     cluster.inventory.write_text(cluster.inventory.read_text().replace(f"{{ip: {own['n1']}}}", "{}"))
     done = cluster.scaler("remove-node", worker, "n2", "--yes", *option)
     assert done.status == 0, done.err
-    assert f"the node keeps its address {own['n1']}" in done.err
+    assert f"the node keeps its address {own['n1']}" in done.out
     does(cluster, "remove-master", "m2", "--yes", *option)
     assert list(cluster.nodes()) == ["m1"]
     standby = yaml.safe_load(cluster.inventory.read_text())["all"]["children"]["standby"]["hosts"]
@@ -107,8 +107,8 @@ def test_a_cluster_is_adopted_and_gets_a_worker(tmp_path: Path) -> None:
     }
     does(cluster, "adopt", "--refresh", "--name", "prod")
     new = f"n3.{DOMAIN}"
-    (key,) = does(cluster, "trust", new, *option)["hosts"]
-    does(cluster, "trust", new, "--fingerprint", key["fingerprint"], *option)
+    (host_key,) = does(cluster, "trust", new, *option)["hosts"]
+    does(cluster, "trust", new, "--fingerprint", host_key["fingerprint"], *option)
     does(cluster, "add-node", new, "--name", "n3", "--node-ip", str(hosts["n3"].address), key, "--yes", *option)
     does(cluster, "status", *option)
     does(cluster, "remove-node", "n3", "--yes", *option)
