@@ -57,16 +57,14 @@ class ClusterHosts:
         The sample of workers begins with ``reference``.
         """
         masters = list(dict.fromkeys([self._first, *self._api.masters]))
-        servers = etcd_members.used_by(self._readings[self._first])
+        servers = etcd_members.used_by([self._readings[self._first]])
         workers = [address for address in self._nodes if address not in masters]
         self._trust([*masters, *servers, *workers])
         self._must_not_have_failed(masters)
         reachable = [address for address in workers if address not in self._unreachable]
         sample = sorted(reachable, key=lambda address: self._nodes[address] != reference)[:SAMPLE]
         self._read([*masters, *servers, *sample], digests_of=next(iter(sample), ""))
-        members = etcd_members.find(self._ssh, self._login, servers, self._readings)
-        self._trust(members)
-        self._read(members)
+        members = self._etcd_members(masters)
         self._must_not_have_failed([*masters, *members])
         reasons = {address: error.message for address, error in self._unreachable.items()} | self._unreadable
         snapshot = ClusterReading(
@@ -79,6 +77,19 @@ class ClusterHosts:
         roles = {"masters": masters, "etcd": members, "workers": workers, "standby": []}
         groups = {role: {self._name(each): each for each in every} for role, every in roles.items()}
         return snapshot, groups, self._login
+
+    def _etcd_members(self, masters: Iterable[str]) -> list[str]:
+        """Return the addresses of etcd's members, after reading their hosts."""
+        servers = etcd_members.used_by(self._readings[address] for address in masters if address in self._readings)
+        self._trust(servers)
+        self._read(servers)
+        members = etcd_members.find(self._ssh, self._login, servers, self._readings)
+        if not members:
+            self._progress("etcd cannot be queried: taking its members from the API servers' --etcd-servers")
+            return servers
+        self._trust(members)
+        self._read(members)
+        return members
 
     def _name(self, address: str) -> str:
         """Return the name of a host; one that is no Node has only the name that it gives itself."""

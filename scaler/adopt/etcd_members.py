@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-lazy from collections.abc import Mapping, Sequence
+lazy from collections.abc import Iterable, Mapping, Sequence
 
 from scaler.adopt import hosts, kubeconfigs, variables
 from scaler.clients.etcd import Etcdctl
@@ -16,15 +16,17 @@ lazy from scaler.clients.ssh import SshFiles
 lazy from scaler.model.etcd import Member
 
 
-def used_by(master: HostReading) -> list[str]:
-    """Return the addresses of the hosts in the ``--etcd-servers`` of the running API server."""
-    server = master.running("kube-apiserver")
-    setting = server.flag("etcd-servers") if server else None
-    return list(dict.fromkeys(_address(url, master) for url in setting.items)) if setting else []
+def used_by(masters: Iterable[HostReading]) -> list[str]:
+    """Return the addresses of the hosts in the ``--etcd-servers`` of the running API servers."""
+    addresses: list[str] = []
+    for master in masters:
+        if setting := master.setting("kube-apiserver", "etcd-servers"):
+            addresses.extend(_address(url, master) for url in setting.items)
+    return list(dict.fromkeys(addresses))
 
 
 def find(ssh: SshFiles, login: Login, servers: Sequence[str], readings: Mapping[str, HostReading]) -> list[str]:
-    """Return the addresses of the voting members that ``servers`` list; ``servers`` if none of them can be queried.
+    """Return the addresses of the voting members that ``servers`` list; none if no server can be queried.
 
     ``readings`` are the hosts that were read, by address.
     """
@@ -40,7 +42,7 @@ def find(ssh: SshFiles, login: Login, servers: Sequence[str], readings: Mapping[
         return found
 
     lists = run_each(names, listed_at).values()
-    members = {address for each in lists if not isinstance(each, ScalerError) for address in each} or set(servers)
+    members = {address for each in lists if not isinstance(each, ScalerError) for address in each}
     return [address for address in servers if address in members] + sorted(members.difference(servers))
 
 
@@ -54,8 +56,7 @@ def _voting_members(ssh: SshFiles, login: Login, host: HostReading) -> list[Memb
 
 
 def _member_name(host: HostReading) -> str:
-    member = host.running("etcd")
-    name = member.value("name", "name") if member else None
+    name = host.setting("etcd", "name", "name")
     return name.value if name else ""
 
 

@@ -138,8 +138,7 @@ def first_address(connection: Connection, known: str | None) -> str:
 
 def own_address(ssh: Ssh, host: Host, master: HostReading) -> str:
     """Return the address that the API server of ``master`` advertises, or else the first one of its interfaces."""
-    server = master.running("kube-apiserver")
-    if server and (flag := server.flag("advertise-address")):
+    if flag := master.setting("kube-apiserver", "advertise-address"):
         with suppress(ValueError):
             return node_address(flag.value)
     return next((address for address in interfaces(ssh, host) if not is_loopback(address)), host.address)

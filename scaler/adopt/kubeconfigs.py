@@ -90,8 +90,7 @@ def lacks_address(master: HostReading) -> bool:
 
 def _serving_certificate(master: HostReading) -> str:
     """Return the API server's certificate; empty if its names cannot be read."""
-    server = master.running("kube-apiserver")
-    file = server.flag("tls-cert-file") if server else None
+    file = master.setting("kube-apiserver", "tls-cert-file")
     pem = "".join(master.facts.certificates.get(file.value, ())[:1]) if file else ""
     return pem if alternative_names(pem) else ""
 

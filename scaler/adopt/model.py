@@ -14,7 +14,7 @@ from scaler.setup.existing import ApiReading
 
 if TYPE_CHECKING:
     from scaler.clients.probes.components.collect import Unit
-    from scaler.clients.probes.components.model import Component
+    from scaler.clients.probes.components.model import Component, Setting
 
 
 class HostBinary(Value):
@@ -93,6 +93,11 @@ class HostReading(Value):
         words = [f"--{name.removeprefix('ETCD_').lower().replace('_', '-')}={value}" for name, value in given]
         argv = (unit.argv[0], *words, *unit.argv[1:])
         return of_unit(component, (), environment={}, configs=unit.configs, argv=argv, version=unit.version)
+
+    def setting(self, component: str, flag: str, field: str = "") -> Setting | None:
+        """Return a flag of the running ``component``, or else ``field`` of its configuration file."""
+        running = self.running(component)
+        return running.value(flag, field) if running else None
 
     def on_disk(self, component: str) -> Component | None:
         """Return ``component`` as a restart of its unit would start it."""

@@ -452,8 +452,7 @@ def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | 
 
 def _server(master: HostReading) -> str:
     """Return HOST:PORT of the master's API server: where the master was reached, unless it listens elsewhere."""
-    server = master.running(APISERVER)
-    bound = flag.value if server and (flag := server.flag("bind-address")) else ""
+    bound = flag.value if (flag := master.setting(APISERVER, "bind-address")) else ""
     everywhere = not bound or ip_address(bound).is_unspecified or is_loopback(bound)
     return join_host_port(master.address if everywhere else bound, variables.api_server_port(master))
 

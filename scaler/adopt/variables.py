@@ -72,8 +72,7 @@ def endpoint(snapshot: ClusterReading, chosen: str = "") -> Variable:
 
 def api_server_port(master: HostReading) -> int:
     """Return the port of the API server on ``master``."""
-    server = master.running("kube-apiserver")
-    port = server.flag("secure-port") if server else None
+    port = master.setting("kube-apiserver", "secure-port")
     return int(port.value) if port and port.value.isdigit() else API_SERVER_PORT
 
 
@@ -123,8 +122,7 @@ def _versions(snapshot: ClusterReading) -> Iterator[Variable]:
 
 def must_have_ipv4(master: HostReading) -> None:
     """Raise PreflightError if the cluster is IPv6-only, or IPv6 is its primary family."""
-    server = master.running("kube-apiserver")
-    services = server.flag("service-cluster-ip-range") if server else None
+    services = master.setting("kube-apiserver", "service-cluster-ip-range")
     if services and ":" in services.value.partition(",")[0]:
         what = "has IPv6 as its primary family" if "." in services.value else "is IPv6-only"
         raise PreflightError(
@@ -303,8 +301,7 @@ def has_plain_etcd(host: HostReading) -> bool:
 
 
 def _etcd_client_urls(host: HostReading) -> tuple[str, ...]:
-    member = host.running("etcd")
-    listens = member.value("listen-client-urls", "listen-client-urls") if member else None
+    listens = host.setting("etcd", "listen-client-urls", "listen-client-urls")
     return listens.items if listens else ()
 
 
@@ -331,8 +328,7 @@ def _takes_pods(node: Node) -> bool:
 def _flag(snapshot: ClusterReading, component: str, flag: str, field: str = "") -> tuple[str, str]:
     """Return the value of a setting and where it was read: of the first host on which the component runs."""
     for host in snapshot.hosts:
-        running = host.running(component)
-        setting = running.value(flag, field) if running else None
+        setting = host.setting(component, flag, field)
         if setting and setting.value:
             return setting.value, f"{setting.display_name} of the running {component} on {host.name}"
     return "", ""

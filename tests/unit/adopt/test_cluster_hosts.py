@@ -14,11 +14,15 @@ from scaler.errors import UnreachableError
 from tests.unit.adopt import readings
 
 ETCDCTL = {"etcdctl": {"path": "/opt/kube/bin/etcdctl", "sha256": ""}}
-NUMBERS = {"m1": 1, "n1": 2, "e1": 11, "e2": 12, "e3": 13}
+NUMBERS = {"m1": 1, "n1": 2, "e1": 11, "e2": 12, "e3": 13, "m2": 3}
 
 
 def url(name, port=2379):
     return f"https://10.0.0.{NUMBERS[name]}:{port}"
+
+
+def api_server(used):
+    return f"/bin/kube-apiserver --etcd-servers={','.join(map(url, used))}"
 
 
 class Site:
@@ -26,17 +30,24 @@ class Site:
 
     def __init__(self, monkeypatch, used, members, binaries=ETCDCTL):
         self.off = set()
+        self.masters = ("10.0.0.1",)
+        self.printed = []
         self.listed = {
             name: {"ID": NUMBERS[name], "name": name, "clientURLs": [url(name)], "peerURLs": [url(name, 2380)]}
             for name in members
         }
         self.hosts = {}
         for name, number in NUMBERS.items():
-            commands = [f"/bin/kube-apiserver --etcd-servers={','.join(map(url, used))}"] if name == "m1" else []
+            commands = [api_server(used)] if name == "m1" else []
             commands += [f"{readings.ETCD} --name={name}"] if name in members else []
             self.hosts[f"10.0.0.{number}"] = readings.host(name, number, *commands, binaries=binaries)
         monkeypatch.setattr(hosts, "trust", self.trust)
         monkeypatch.setattr(hosts, "read", lambda _ssh, host, _wanted: self.hosts[host.address])
+
+    def add_master(self, name, used):
+        address = f"10.0.0.{NUMBERS[name]}"
+        self.hosts[address] = readings.host(name, NUMBERS[name], api_server(used))
+        self.masters += (address,)
 
     def trust(self, _login, tried, *_):
         off = {name for name, (address,) in tried.items() if self.hosts[address].name in self.off}
@@ -48,8 +59,9 @@ class Site:
 
     def members(self):
         login = hosts.Login("root", 22, None, Path("known_hosts"))
-        options = {"known_hosts": login.known_hosts, "accept": print, "progress": print, "existing": None}
-        snapshot, groups, _ = ClusterHosts(self, login, readings.api(), self.hosts["10.0.0.1"], **options).read("")
+        options = {"known_hosts": login.known_hosts, "accept": print, "progress": self.printed.append, "existing": None}
+        api = readings.api().model_copy(update={"masters": self.masters})
+        snapshot, groups, _ = ClusterHosts(self, login, api, self.hosts["10.0.0.1"], **options).read("")
         assert groups["etcd"] == {host.name: host.address for host in snapshot.etcd}
         assert snapshot.away == {}
         return list(groups["etcd"])
@@ -95,5 +107,14 @@ def test_a_member_that_advertises_loopback_to_clients_is_found_by_its_peer_url(m
     assert site.members() == ["m1", "e1"]
 
 
-def test_without_etcdctl_the_members_are_those_that_the_api_server_uses(monkeypatch):
-    assert Site(monkeypatch, ["e2", "e1"], ["e1", "e2", "e3"], binaries={}).members() == ["e2", "e1"]
+def test_without_etcdctl_the_members_are_those_that_the_api_servers_use(monkeypatch):
+    site = Site(monkeypatch, ["e2"], ["e1", "e2", "e3"], binaries={})
+    site.add_master("m2", ["e1", "e2"])
+    assert site.members() == ["e2", "e1"]
+    assert site.printed[-1].startswith("etcd cannot be queried")
+
+
+def test_etcd_is_found_through_another_master_if_the_first_uses_only_a_removed_member(monkeypatch):
+    site = Site(monkeypatch, ["e1"], ["e2", "e3"])
+    site.add_master("m2", ["e2"])
+    assert site.members() == ["e2", "e3"]
