@@ -24,7 +24,8 @@ def test_a_master_joins_and_leaves(tmp_path: Path) -> None:
         assert read_cluster(NAME).loadbalancers == ()
         cluster.hosts["m2"].exec(["sh", "-ec", HARDENED])
         code, result = cluster.change("add-master", "m2", "--allow-even")
-        assert (code, list(cluster.nodes())) == (0, ["m1", "m2"]), result["error"]
+        # The restart of the first API server is left to the operator.
+        assert (code, list(cluster.nodes()), [*result["data"]["later"]]) == (2, ["m1", "m2"], ["m1"]), result["error"]
         code, result = cluster.change("remove-master", "m2")
         assert (code, list(cluster.nodes())) == (0, ["m1"]), result["error"]
         assert cluster.hosts["m2"].exec(["ls", "-A", "/var/lib/etcd"]).out.split() == ["lost+found"]

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 POSTPONED_RESTART = Finding.unmet(
     "api-server-not-restarted",
-    "its API server is not restarted, since the load balancers have no other backend",
+    "its API server is not restarted, since no load balancer can send its clients to another master",
     fix=f"to apply the new --etcd-servers with a short outage, run there: systemctl restart {APISERVER}",
 )
 
