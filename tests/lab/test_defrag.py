@@ -75,7 +75,8 @@ def test_a_full_etcd_takes_writes_again(cluster: Cluster) -> None:
 
 
 def test_unused_pages_near_the_quota_are_freed_with_the_leader_last(cluster: Cluster) -> None:
-    while largest(cluster) < 0.85 * QUOTA:
+    # The members' databases grow at different rates, and each must pass 80% of the quota.
+    while min(status["dbSize"] for status in statuses(cluster).values()) < 0.82 * QUOTA:
         assert put(cluster, "same")
     etcdctl(cluster, "del", "/filler/", "--prefix")
     revision = etcdctl(cluster, "endpoint", "status")[0]["Status"]["header"]["revision"]
