@@ -63,6 +63,8 @@ def host() -> Iterator[LabMachine]:
             shared.mkdir()
             run(["mount", "--bind", "--read-only", str(path), str(shared)])
             shell(machine, 'mkdir -p "$2"; mount --bind "$1" "$2"', f"/srv/shared/{shared.name}", str(path))
+        # The timer's user must reach this Python, also if it is in root's home.
+        machine.exec(["chmod", "o+x", "/root"])
         yield machine
     finally:
         lab.down(NAME)
