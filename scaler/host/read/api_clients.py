@@ -138,12 +138,15 @@ class Kubeconfigs:
             servers = SERVER.findall(text) if CLUSTERS.search(text) and "\0" not in text else []
             if servers:
                 urls = [(scheme or "https://") + host + port for scheme, host, port in servers]
-                self.by_inode[key] = {"paths": [], "servers": urls, "programs": []}
+                self.by_inode[key] = {"paths": [], "servers": list(dict.fromkeys(urls)), "programs": []}
             for _, host, _ in servers:
                 self.resolve(host.strip("[]").lower())
         if key in self.by_inode:
-            self.by_inode[key]["paths"].append(path)
-            self.by_inode[key]["programs"] += [program(process)] if process else []
+            found = self.by_inode[key]
+            if path not in found["paths"]:
+                found["paths"].append(path)
+            if process:
+                found["programs"].append(program(process))
         return self.references[key]
 
     def resolve(self, name: str) -> None:

@@ -112,7 +112,16 @@ def test_kubeconfigs_are_found_however_a_process_names_them(machine: Machine, tm
     assert found == {"a": "flag", "b": "word", "c": "relative", "d": "variable", "e": "variable", "f": "indirect"}
 
 
-def test_only_schemehost_and_port_of_kubeconfigs_are_reported(machine: Machine, tmp_path: Path) -> None:
+def test_a_path_or_a_server_that_is_found_twice_is_reported_once(machine: Machine, tmp_path: Path) -> None:
+    path = write(tmp_path / "twice", "https://m1:6443", "https://m2:6443", "https://m1:6443")
+    for name in ("first", "second"):
+        machine.start(name, f"--kubeconfig={path}")
+    (file,) = machine.read().kubeconfigs
+    assert (file.paths, file.servers) == ((str(path),), ("https://m1:6443", "https://m2:6443"))
+    assert [program.name for program in file.programs] == ["first", "second"]
+
+
+def test_only_scheme_host_and_port_of_kubeconfigs_are_reported(machine: Machine, tmp_path: Path) -> None:
     place = tmp_path / "place"
     write(place / "password", f"https://admin:{SECRET}@m1:6443/{SECRET}?token={SECRET}")
     write(place / "no-scheme", "m1:6443")
@@ -138,12 +147,12 @@ def test_every_server_is_found_in_any_style_of_yaml_and_json(machine: Machine, t
         text = json.dumps(config(*servers)) if chance.random() < 0.2 else yaml.safe_dump(config(*servers), **style)
         data = text.replace("\n", chance.choice(["\n", "\r\n"])).encode(chance.choice(["utf-8", "utf-8-sig"]))
         (tmp_path / "place" / str(number)).write_bytes(data)
-        wanted[str(number)] = servers
+        wanted[str(number)] = tuple(dict.fromkeys(servers))
     assert machine.files() == wanted
 
 
 @pytest.mark.long
-def test_names_are_resolved_on_thehost_and_one_that_hangs_loses_no_other_result(
+def test_names_are_resolved_on_the_host_and_one_that_hangs_loses_no_other_result(
     machine: Machine, tmp_path: Path
 ) -> None:
     write(tmp_path / "place" / "config", "https://hangs.example", "https://First.example:6443")
