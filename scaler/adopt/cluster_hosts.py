@@ -57,6 +57,7 @@ class ClusterHosts:
         The sample of workers begins with ``reference``.
         """
         masters = list(dict.fromkeys([self._first, *self._api.masters]))
+        # These are usually all members, so one confirmation of host keys and one round of reading are enough.
         servers = etcd_members.used_by([self._readings[self._first]])
         workers = [address for address in self._nodes if address not in masters]
         self._trust([*masters, *servers, *workers])
