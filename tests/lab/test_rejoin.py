@@ -102,10 +102,14 @@ def test_a_host_whose_node_was_deleted_joins_with_its_pod_cidr(cluster: Cluster)
 def test_a_failed_join_leaves_the_earlier_installation(cluster: Cluster) -> None:
     host, files = cluster.hosts["n2"], {path for path in cluster.tree("n2") if path.startswith(("/etc", "/usr"))}
     cluster.kubectl("delete", "node", "n2")
-    host.exec(["nft", "-f", "-"], stdin=DROP_PODS)
-    code, result = cluster.add("n2")
+    event: dict[str, Any] = {}
+    with cluster.start("add-node", "n2", "--cluster", cluster.where.name, "--yes", "--output", "jsonl") as process:
+        for event in map(json.loads, process.stdout or ()):
+            # Preflight would refuse a host that has this rule.
+            if event.get("kind") == "run-started":
+                host.exec(["nft", "-f", "-"], stdin=DROP_PODS)
     host.exec(["nft", "delete", "table", "ip", "fault"])
-    assert code == 9, result
+    assert process.returncode == 9, event
     assert "n2" not in cluster.nodes()
     assert files <= cluster.tree("n2").keys()
     assert {"kubelet", "containerd"} <= {each.split()[0] for each in cluster.processes("n2")}
